@@ -29,7 +29,7 @@
 enum {
     RPC_BUNDLE_CALLS_MAX = 32,
     RPC_BUNDLE_HEADERS_MAX = 16,        /* of a call; its path is the first */
-    RPC_BUNDLE_BYTES_MAX = 32 << 10,    /* of all calls, and of the pieces in one message */
+    RPC_BUNDLE_BYTES_MAX = 32 << 10,    /* of all calls */
     RPC_BUNDLE_MESSAGE_MAX = 256 << 10, /* of the server, with the longest head */
     RPC_BUNDLED_CALLS_MAX = 512,        /* under way on one channel; further calls are plain */
 };

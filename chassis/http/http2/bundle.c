@@ -11,7 +11,10 @@
 #include "http/http2/internal.h"
 #include "rpc/bundle.h"
 
-enum { OFFER_EVERY = 256 }; /* answers; the first may not have reached its caller */
+enum {
+    OFFER_EVERY = 256,        /* answers; the first may not have reached its caller */
+    ANSWERS_BYTES = 16 << 10, /* of a message; as in a plain call, so much is not counted */
+};
 
 struct http2_bundle {
     struct http2_stream *members[RPC_BUNDLE_CALLS_MAX]; /* NULL for those that are done with */
@@ -210,7 +213,7 @@ static void take_piece(struct http2_stream *s, struct http2_stream *member)
     if (member->out.len != 0) {
         piece.size = chassis_get_be32(member->out.data + 1);
         piece.bytes = chassis_view(member->out.data + CONNECT_ENVELOPE_HEAD + member->sent,
-                                   MIN(piece.size - member->sent, RPC_BUNDLE_BYTES_MAX));
+                                   MIN(piece.size - member->sent, ANSWERS_BYTES - s->answer.len));
         member->sent += piece.bytes.len;
         g->out_begin = member->sent == piece.size ? member->out.len : 0;
         chassis_call_unsent(g->call, piece.size - member->sent);
@@ -235,7 +238,7 @@ static void queue_answers(struct http2_stream *s)
     struct http2_bundle *b = s->bundle;
     bool compressed = false;
     chassis_buf_clear(&s->answer);
-    while (b->ready != 0 && s->answer.len < RPC_BUNDLE_BYTES_MAX && !compressed) {
+    while (b->ready != 0 && s->answer.len < ANSWERS_BYTES && !compressed) {
         uint32_t later = b->ready >> b->turn << b->turn;
         struct http2_stream *member = b->members[__builtin_ctz(later != 0 ? later : b->ready)];
         if (wants_compression(b, member) && s->answer.len != 0) {
@@ -247,6 +250,9 @@ static void queue_answers(struct http2_stream *s)
     }
     if (s->answer.len != 0) {
         queue_message(s, chassis_buf_view(&s->answer), compressed);
+    }
+    if (s->answer.len > HTTP2_SMALL_BYTES) {
+        chassis_buf_fini(&s->answer);
     }
 }
 
@@ -292,6 +298,19 @@ static void respond(struct http2_stream *s)
     }
     s->grpc.responded = true;
     http2_respond(s, &head, read_answers, true);
+}
+
+/* The client then sends the calls one by one, and each meets the limits by itself. */
+static void refuse(struct http2_stream *s)
+{
+    struct http2_head head;
+    head.n = 0;
+    HTTP2_ADD_CONSTANT(&head, ":status", "200");
+    HTTP2_ADD_CONSTANT(&head, "content-type", "application/grpc");
+    HTTP2_ADD_CONSTANT(&head, "grpc-status", "12");
+    s->grpc.responded = s->grpc.input_done = true;
+    http2_input_discard(s);
+    http2_respond(s, &head, NULL, false);
 }
 
 /* ---- the request ---- */
@@ -372,8 +391,6 @@ static bool read_message(struct http2_stream *s)
     const uint8_t *message = in.data + CONNECT_ENVELOPE_HEAD;
     if (!first) {
         close_members(s->bundle, chassis_get_le32(message));
-    } else if (!http2_connection_takes_streams(s->connection)) {
-        http2_stream_reset(s, NGHTTP2_REFUSED_STREAM);
     } else if (add_members(s, chassis_view(message, len))) {
         s->grpc.input_done = true;
         chassis_counter_add(s->h2->bundled_calls, (unsigned)__builtin_popcount(s->bundle->open));
@@ -399,11 +416,15 @@ static void on_upload_timeout(struct chassis_timer *timer)
 
 /* ---- steps ---- */
 
-bool http2_bundle_begin(struct http2_stream *s)
+bool http2_bundle_is_asked_for(const struct http2_stream *s)
 {
     const char *path = http2_known(s, HTTP2_PATH);
-    if (http2_is_member(s) || path == NULL || strcmp(path, RPC_BUNDLE_PATH) != 0 ||
-        !has_header(s, RPC_BUNDLE_HEADER) || !is_direct(s)) {
+    return !http2_is_member(s) && path != NULL && strcmp(path, RPC_BUNDLE_PATH) == 0;
+}
+
+bool http2_bundle_begin(struct http2_stream *s)
+{
+    if (!http2_bundle_is_asked_for(s) || !has_header(s, RPC_BUNDLE_HEADER) || !is_direct(s)) {
         return false;
     }
     s->role = HTTP2_BUNDLE;
@@ -418,6 +439,10 @@ bool http2_bundle_begin(struct http2_stream *s)
 
 void http2_bundle_step(struct http2_stream *s)
 {
+    if (s->state == HTTP2_STREAM_OPEN && !s->grpc.input_done &&
+        (s->is_over_quota || s->connection->n_streams > s->h2->limits->streams_max)) {
+        refuse(s);
+    }
     while (s->state == HTTP2_STREAM_OPEN && read_message(s)) {
     }
     struct http2_bundle *b = s->bundle;

@@ -40,11 +40,6 @@ static bool ends_stream(const nghttp2_frame *frame)
 }
 
 /* A stream that was reset counts until its handler has ended. So resets do not multiply work. */
-bool http2_connection_takes_streams(const struct http2_connection *c)
-{
-    return c->n_streams < 2 * (size_t)c->h2->limits->streams_max + RESETS_PER_S;
-}
-
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *data)
 {
     struct http2_connection *c = data;
@@ -52,7 +47,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     if (!is_request(frame)) {
         return 0;
     }
-    if (!http2_connection_takes_streams(c)) {
+    if (c->n_streams >= 2 * (size_t)c->h2->limits->streams_max + RESETS_PER_S) {
         nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }

@@ -262,6 +262,7 @@ struct http2_stream {
     struct http2_grpc grpc;
 
     struct http2_bundle *bundle;  /* that it carries, while it is open */
+    bool is_over_quota;           /* so its step refuses that bundle, unless it has begun */
     struct http2_stream *carrier; /* of a member, until that is closed */
     uint8_t index;                /* likewise */
 };
@@ -331,7 +332,6 @@ size_t http2_scan(struct http2_scanner *s, uint8_t *bytes, size_t len);
 
 /* frames.c */
 void http2_frames_init(struct http2 *h2);
-bool http2_connection_takes_streams(const struct http2_connection *c);
 
 /* stream.c */
 struct http2_stream *http2_stream_new(struct http2_connection *c, int32_t id);
@@ -393,6 +393,7 @@ void http2_grpc_on_wake(struct chassis_task *task);
 
 /* bundle.c */
 bool http2_bundle_is_offered(struct http2_stream *s); /* in the head of this answer */
+bool http2_bundle_is_asked_for(const struct http2_stream *s);
 bool http2_bundle_begin(struct http2_stream *s); /* false: it is no bundle that may be served */
 void http2_bundle_step(struct http2_stream *s);
 void http2_bundle_note_answer(struct http2_stream *member); /* once it has its status */

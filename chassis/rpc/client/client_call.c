@@ -155,15 +155,16 @@ static bool retry(struct rpc_lane *lane, const struct rpc_result *result)
         rpc_retry_delay_ns(u->attempts + 1, chassis_prng_unit(&client->balancer.prng));
     if (result->pushback == RPC_PUSHBACK_WAIT) {
         delay_ns = result->pushback_ms * CHASSIS_NS_PER_MS;
-    } else if (other && u->attempts == 1) {
+    } else if (result->unbundled || (other && u->attempts == 1)) {
         delay_ns = 0; /* the first retry goes to another endpoint: nothing to wait for */
     } else if (result->code == CHASSIS_UNAVAILABLE && CHASSIS_FAULT("rpc.client.retry.late")) {
         delay_ns = 3600 * CHASSIS_NS_PER_S;
     }
+    u->excused += result->unbundled;
     bool wanted = is_worth_a_retry(u, result, other) && u->main.op.ending == 0 &&
                   now_ns + delay_ns < u->out.deadline_ns;
-    bool paid =
-        wanted && (lane->given_up || lane->op.moved || rpc_budget_take(&client->retries, now_ns));
+    bool paid = wanted && (result->unbundled || lane->given_up || lane->op.moved ||
+                           rpc_budget_take(&client->retries, now_ns));
     if (paid) {
         rpc_timer_start(&u->main.op.timer, now_ns + delay_ns);
     }
@@ -184,6 +185,10 @@ static bool return_to_window(struct rpc_unary *u, uint64_t delay_ms)
     u->excused = u->attempts;
     u->refusals = 0;
     u->failed = u->throttled = false;
+    u->is_returned = true;
+    pthread_mutex_lock(&client_of(u)->lock); /* a cancellation expires the timer */
+    rpc_timer_start(&u->main.op.timer, u->main.op.ending != 0 ? 0 : UINT64_MAX);
+    pthread_mutex_unlock(&client_of(u)->lock);
     return true;
 }
 
@@ -344,6 +349,7 @@ static int attempt_check(struct rpc_unary *u, uint64_t now_ns)
 
 bool rpc_unary_open_attempt(struct rpc_unary *u, const struct rpc_batch *batch)
 {
+    u->is_returned = false;
     if (u->failed) {
         fail_later(u);
         return false;
@@ -484,6 +490,10 @@ static bool alarm_rang(struct rpc_unary *u)
 static void on_timer(struct chassis_timer *timer)
 {
     struct rpc_unary *u = chassis_container_of(timer, struct rpc_unary, main.op.timer);
+    if (u->is_returned) {
+        rpc_window_end_pause(u->window);
+        return;
+    }
     if (u->throttled && return_to_window(u, 0)) {
         return;
     }

@@ -59,12 +59,13 @@ struct rpc_unary {
     struct rpc_payload *request;
     enum rpc_repeatable repeatable;
     unsigned attempts, refusals, never_run;
-    unsigned excused;     /* attempts before it last went back to its window */
+    unsigned excused;     /* attempts that do not count against the most that are allowed */
     uint64_t attempt_ns;  /* when the latest one began */
     unsigned lost;        /* connections, after the request was sent */
     bool retry_forbidden; /* by the server of either lane, or because of `lost` */
     bool failed;          /* with `error`, before an attempt could be started */
     bool throttled;       /* that was the reason */
+    bool is_returned;     /* it waits in its window, after a refusal */
     bool sent_by_queue;   /* its first attempt went through the outbox */
     chassis_reply_cb done;
     void *data;

@@ -138,9 +138,10 @@ enum rpc_pushback { RPC_PUSHBACK_NONE, RPC_PUSHBACK_WAIT, RPC_PUSHBACK_NEVER };
 struct rpc_result {
     int code; /* a chassis status */
     enum rpc_verdict verdict;
-    bool never_run;             /* may be sent again whatever the method */
-    bool too_large;             /* gRPC has refused a message for its size */
-    bool broken_off;            /* by the other side without a status of its own */
+    bool never_run;  /* may be sent again whatever the method */
+    bool unbundled;  /* only its bundle was refused, so sending it again counts as no retry */
+    bool too_large;  /* gRPC has refused a message for its size */
+    bool broken_off; /* by the other side without a status of its own */
     enum rpc_pushback pushback; /* what the server says about a retry (gRPC's proposal A6) */
     uint64_t pushback_ms;
     bool handshake_failed; /* a server accepted the connection, but no call could be sent */

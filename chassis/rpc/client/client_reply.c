@@ -157,6 +157,11 @@ struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancell
     if (result.code == 0) {
         return result;
     }
+    if (status.origin == RPC_UNBUNDLED) { /* it says nothing about the endpoint */
+        result.verdict = RPC_CANCELLED;
+        result.never_run = result.unbundled = true;
+        return result;
+    }
     bool bare = status.origin != RPC_ANSWERED;
     struct chassis_view not_run = metadata_view(r, RPC_STATUS, CHASSIS_NOT_RUN_TRAILER);
     if (status.origin == RPC_ABORTED && !cancelled) {

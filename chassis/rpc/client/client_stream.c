@@ -312,8 +312,13 @@ void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
 {
     struct chassis_client_stream *s =
         chassis_container_of(tag, struct chassis_client_stream, status_tag);
-    rpc_client_op_over(&s->op, true);
+    int ending = rpc_client_op_over(&s->op, true);
+    bool may_be_stuck = ending != 0 && s->op.awaited && s->handed_over &&
+                        rpc_client_transport->status(s->received.call).code == ending;
     pthread_mutex_lock(&s->lock);
+    if (may_be_stuck && s->send != SEND_IDLE && s->send != SEND_ENDED) {
+        s->stuck_code = ending; /* the send lasts until the connection has taken it */
+    }
     rpc_stream_move_notice(&s->status_notice, NOTICE_DUE);
     announce_end(s);
 }

@@ -88,10 +88,11 @@ enum rpc_part { RPC_HEADERS = 1, RPC_MESSAGE = 2, RPC_STATUS = 4 };
 
 /* Who ended a call, which tells whether its request may have reached a handler. */
 enum rpc_origin {
-    RPC_ANSWERED, /* the server, with metadata */
-    RPC_BARE,     /* either side, without metadata; it may have run unless its first send failed */
-    RPC_ABORTED,  /* CHASSIS_CANCELLED without metadata or a cause; it may have run */
-    RPC_REFUSED,  /* the server said that it has not seen the call (RFC 9113, 6.8) */
+    RPC_ANSWERED,  /* the server, with metadata */
+    RPC_BARE,      /* either side, without metadata; it may have run unless its first send failed */
+    RPC_ABORTED,   /* CHASSIS_CANCELLED without metadata or a cause; it may have run */
+    RPC_REFUSED,   /* the server said that it has not seen the call (RFC 9113, 6.8) */
+    RPC_UNBUNDLED, /* the server has refused the call's bundle, and would take the call alone */
 };
 
 struct rpc_status {

@@ -81,12 +81,21 @@ bool rpc_window_take_back(struct rpc_window *w, struct chassis_task *call, uint6
         w->size = MAX(RPC_WINDOW_MIN, MIN(w->size, w->n_sent) / 2);
         w->n_served = 0;
         w->pause_ms = MIN(MAX(2 * w->pause_ms, PAUSE_MS), PAUSE_MS_MAX);
-        look_after(w, now_ns, MAX(w->pause_ms, delay_ms));
+        w->paused_until_ns = now_ns + w->pause_ms * CHASSIS_NS_PER_MS;
     }
+    w->paused_until_ns = MAX(w->paused_until_ns, now_ns + delay_ms * CHASSIS_NS_PER_MS);
+    look_after(w, w->paused_until_ns, 0);
     CHASSIS_ASSERT(w->n_sent != 0);
     w->n_sent--;
     chassis_queue_push(&w->waiting, call);
     return true;
+}
+
+void rpc_window_end_pause(struct rpc_window *w)
+{
+    if (w->paused) {
+        rpc_timer_expire(&w->timer);
+    }
 }
 
 void rpc_window_close(struct rpc_window *w)

@@ -21,8 +21,9 @@ struct rpc_window {
     uint64_t urgent_ns; /* from then on no call waits, and none comes back */
 
     size_t size, n_sent;
-    size_t n_served;   /* since the size has changed */
-    uint64_t pause_ms; /* the latest; 0 once a call is served */
+    size_t n_served;          /* since the size has changed */
+    uint64_t pause_ms;        /* the latest; 0 once a call is served */
+    uint64_t paused_until_ns; /* while `paused` */
     bool paused, heard;
     struct chassis_timer timer;
 };
@@ -33,6 +34,8 @@ void rpc_window_open(struct rpc_window *w, struct chassis_queue *ret_first);
 void rpc_window_note_end(struct rpc_window *w, bool served);
 /* Queues a refused call again, for not before `delay_ms`. False if there is no time for that. */
 bool rpc_window_take_back(struct rpc_window *w, struct chassis_task *call, uint64_t delay_ms);
+/* A call that waits was cancelled. */
+void rpc_window_end_pause(struct rpc_window *w);
 /* After the end of the last call. */
 void rpc_window_close(struct rpc_window *w);
 

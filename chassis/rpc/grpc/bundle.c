@@ -1,7 +1,8 @@
 /* Sends several unary calls as one stream of the core (rpc/bundle.h), and hands each its answer.
  *
- * Invariants: the last call to end gets its tag only when the stream is over. So a bundle needs no
- * life of its own: its channel and the queue last as long as that call.
+ * Invariants: the last call to end gets its tag only when the stream's status has come. A cancelled
+ * call gets it only when the server was told. So a bundle needs no life of its own: its channel and the
+ * queue last as long as those calls.
  * Threads: `lock` guards all bundles, and the calls that have not asked the core for a call.
  */
 #include "rpc/bundle.h"
@@ -31,8 +32,7 @@ struct rpc_bundle {
     uint32_t cancels;                /* that the server has not been told of */
     bool sending, receiving;         /* `sent` and `received` are under way */
     bool has_cancelled;              /* so the server may not end the stream by itself */
-    bool started;                    /* the sender has let go of the calls */
-    struct ended cancelled;          /* calls whose tags wait for that */
+    struct ended cancelled;          /* calls whose tags wait for the end of `sending` */
     struct rpc_tag sent, received;
 };
 
@@ -94,23 +94,12 @@ static void tell_cancels(struct rpc_bundle *b)
 
 /* Ends the call before its answer is whole, and tells the server. */
 static void cancel_member(struct rpc_bundle *b, struct rpc_transport_call *c, int code,
-                          const char *text, struct ended *ended)
+                          const char *text)
 {
     b->cancels |= 1U << c->member.index;
     b->has_cancelled = true;
-    fail_member(b, c, (struct rpc_status){code, RPC_BARE, chassis_view_str(text)}, ended);
+    fail_member(b, c, (struct rpc_status){code, RPC_BARE, chassis_view_str(text)}, &b->cancelled);
     tell_cancels(b);
-}
-
-/* Leaves the tags of cancelled calls to the queue. Not before the start: a call must not end on the
- * thread that sends it. */
-static void post_cancelled(struct rpc_bundle *b)
-{
-    while (b->started && b->cancelled.n != 0) {
-        struct rpc_tag *tag = b->cancelled.tags[--b->cancelled.n];
-        rpc_tag_set(tag, rpc_tag_get(tag)); /* hands over what was written here */
-        rpc_grpc_post(b->stream->poller, tag);
-    }
 }
 
 bool rpc_grpc_bundle_cancel(struct rpc_transport_call *c, int code, const char *text)
@@ -122,12 +111,11 @@ bool rpc_grpc_bundle_cancel(struct rpc_transport_call *c, int code, const char *
         rpc_grpc_go_plain(c);
     } else if (b != NULL) {
         if (b->last != c) {
-            cancel_member(b, c, code, text, &b->cancelled);
+            cancel_member(b, c, code, text);
         }
         if (b->last == c) {
             grpc_call_cancel(b->stream->call, NULL);
         }
-        post_cancelled(b);
     }
     pthread_mutex_unlock(&lock);
     return is_member;
@@ -142,22 +130,16 @@ void rpc_grpc_bundle_stay_out(struct rpc_transport_call *c)
 
 /* ---- the end of the stream ---- */
 
-/* Releases the lock, and runs the tags. Frees the bundle if nothing of it is under way. */
-static void unlock_and_finish(struct rpc_bundle *b, struct ended *ended)
+/* Releases the lock. Frees the bundle if nothing of it is under way. */
+static void unlock_and_free_if_over(struct rpc_bundle *b)
 {
     bool over = !b->sending && !b->receiving;
-    if (over) {
-        CHASSIS_ASSERT(b->n_open == 0);
-        b->last->member.bundle = NULL;
-        ended->tags[ended->n++] = b->last->member.tag;
-    }
     pthread_mutex_unlock(&lock);
     if (over) {
-        rpc_grpc_channel_bundling(b->stream->channel)->n_calls -= b->n;
+        CHASSIS_ASSERT(b->n_open == 0 && b->cancelled.n == 0);
         rpc_grpc_call_free(b->stream);
         free(b);
     }
-    run_tags(ended->tags, ended->n, true);
 }
 
 /* The status of the calls that have no answer. A server that has begun any of them accepts the
@@ -170,8 +152,8 @@ static struct rpc_status judge_stream(const struct rpc_transport_call *stream)
         rpc_grpc_channel_bundling(stream->channel)->offered = false;
     }
     if (!accepted && (status.origin == RPC_ANSWERED || status.code == CHASSIS_UNIMPLEMENTED)) {
-        return (struct rpc_status){CHASSIS_UNAVAILABLE, RPC_REFUSED,
-                                   chassis_view_str("the server no longer takes bundles")};
+        return (struct rpc_status){CHASSIS_UNAVAILABLE, RPC_UNBUNDLED,
+                                   chassis_view_str("the server has refused a bundle")};
     }
     if (status.code == 0) {
         return (struct rpc_status){CHASSIS_INTERNAL, RPC_BARE,
@@ -195,7 +177,11 @@ static void on_status(struct rpc_tag *tag, bool ok)
             }
         }
     }
-    unlock_and_finish(b, &ended);
+    b->last->member.bundle = NULL;
+    ended.tags[ended.n++] = b->last->member.tag;
+    rpc_grpc_channel_bundling(b->stream->channel)->n_calls -= b->n;
+    unlock_and_free_if_over(b);
+    run_tags(ended.tags, ended.n, true);
 }
 
 static void on_cancels_sent(struct rpc_tag *tag, bool ok)
@@ -206,7 +192,12 @@ static void on_cancels_sent(struct rpc_tag *tag, bool ok)
     if (ok) {
         tell_cancels(b);
     }
-    unlock_and_finish(b, &(struct ended){0});
+    while (!b->sending && b->cancelled.n != 0) { /* this thread may be the sender's */
+        struct rpc_tag *ended = b->cancelled.tags[--b->cancelled.n];
+        rpc_tag_set(ended, rpc_tag_get(ended)); /* hands over what was written here */
+        rpc_grpc_post(b->stream->poller, ended);
+    }
+    unlock_and_free_if_over(b);
 }
 
 /* ---- answers ---- */
@@ -222,7 +213,7 @@ static bool add_piece(struct rpc_bundle *b, struct rpc_transport_call *c,
         snprintf(text, sizeof text, "Received message larger than max (%llu vs. %zu)",
                  (unsigned long long)piece->size, max);
         rpc_bundle_add_piece(a, &(struct rpc_bundle_piece){.head = piece->head});
-        cancel_member(b, c, CHASSIS_RESOURCE_EXHAUSTED, text, ended);
+        cancel_member(b, c, CHASSIS_RESOURCE_EXHAUSTED, text);
         return true;
     }
     if (!rpc_bundle_add_piece(a, piece)) {
@@ -355,10 +346,6 @@ static void start_stream(struct rpc_bundle *b, struct chassis_view request)
         on_request_sent(&b->sent, ok);
     }
     rpc_payload_unref(send.message);
-    pthread_mutex_lock(&lock);
-    b->started = true;
-    post_cancelled(b);
-    pthread_mutex_unlock(&lock);
     rpc_tag_set(&b->received, on_message);
     rpc_grpc_receive(b->stream, RPC_HEADERS | RPC_MESSAGE, &b->received);
 }

@@ -13,7 +13,7 @@
 #include "rpc/client/client_call.h"
 #include "tunnel.h"
 
-enum { HOUR_MS = 3600 * 1000, CALLERS = 24, HELD = 500 };
+enum { HOUR_MS = 3600 * 1000, CALLERS = 24, HELD = 500, PATIENT = 1000 };
 
 typedef Google__Protobuf__UInt32Value Number;
 
@@ -129,6 +129,9 @@ static void on_busy(const void *handlers, struct chassis_call *call, const void 
 {
     if (refusals_left-- > 0) {
         chassis_call_set_trailer(call, "draft-not-run", V("1"));
+        if (((const Number *)request)->value >= PATIENT) {
+            chassis_call_set_trailer(call, "grpc-retry-pushback-ms", V("900000"));
+        }
         chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "overloaded");
     } else {
         busy_runs++;
@@ -198,6 +201,36 @@ static void refused_calls_go_back_into_a_large_fan_out_while_they_have_time(void
     assert_true(rc == CHASSIS_RESOURCE_EXHAUSTED || rc == CHASSIS_DEADLINE_EXCEEDED);
     refusals_left = 0; /* the client now refuses most calls by itself */
     assert_ok(fan_out(back.client, &busy, 0, 200, 0));
+    rig_stop(&back);
+}
+
+static unsigned count_attempts(struct chassis_client *client)
+{
+    pthread_mutex_lock(&client->lock);
+    unsigned n = client->balancer.endpoints[0]->refs - 1;
+    pthread_mutex_unlock(&client->lock);
+    return n;
+}
+
+static void *fan_out_patiently(void *client)
+{
+    assert_int_equal(fan_out(client, &busy, PATIENT, 20, HOUR_MS), CHASSIS_CANCELLED);
+    return NULL;
+}
+
+static void a_cancel_ends_the_pause_of_a_window(void **state)
+{
+    pthread_t thread;
+    start_service(&back);
+    struct chassis_client *once = RIG_CLIENT(&back, .attempts_max = 1);
+    refusals_left = 20;
+    assert_ok(pthread_create(&thread, NULL, fan_out_patiently, once));
+    test_wait_until(refusals_left == 0 && count_attempts(once) == 0);
+    for (uint64_t id = 1; id <= 20; id++) {
+        chassis_client_cancel(once, id);
+    }
+    pthread_join(thread, NULL);
+    chassis_client_free(once);
     rig_stop(&back);
 }
 
@@ -374,6 +407,7 @@ int main(void)
         cmocka_unit_test(slow_calls_of_a_fan_out_all_run_together),
         cmocka_unit_test(a_slow_call_holds_up_no_other),
         cmocka_unit_test(refused_calls_go_back_into_a_large_fan_out_while_they_have_time),
+        cmocka_unit_test(a_cancel_ends_the_pause_of_a_window),
         cmocka_unit_test(the_window_opens_when_a_waiting_call_runs_out_of_time),
         cmocka_unit_test(calls_share_a_packet_and_no_other_socket_is_corked),
         cmocka_unit_test(every_call_ends_with_deadlines_cancels_and_a_stop),

@@ -16,6 +16,7 @@ typedef Google__Protobuf__StringValue Text;
 
 static struct rig rig;
 static atomic_uint runs;
+static size_t partial_bytes_max;
 
 /* ---- the service ---- */
 
@@ -83,6 +84,7 @@ static void start_server(const char *address)
     static const struct chassis_service_type type = {
         .name = "t.T", .methods = &binding, .n_methods = 1};
     const struct chassis_server_options options = {.workers = chassis_os_pool_executor(rig.pool),
+                                                   .partial_bytes_max = partial_bytes_max,
                                                    .waits_for_ever = true};
     assert_ok(chassis_server_new(&options, &rig.server, NULL));
     assert_ok(chassis_server_add(rig.server, (struct chassis_service){.type = &type}, NULL));
@@ -302,11 +304,30 @@ static void calls_that_may_have_run_are_not_sent_again(void **state)
 
 static void a_refused_bundle_is_sent_again_as_plain_calls(void **state)
 {
+    struct chassis_client *once =
+        RIG_CLIENT(&rig, .timeout_ms = HOUR_MS, .attempts_max = 1, .retries_percent = -1);
+    greet(once);
     unsigned before = count_bundled();
     rpc_bundles_are_on = false;
-    assert_ok(act_at_once(rig.client, plain, CALLS));
+    assert_ok(act_at_once(once, plain, CALLS));
     assert_int_equal(runs, CALLS);
     assert_int_equal(count_bundled(), before);
+    chassis_client_free(once);
+}
+
+/* Each call is small enough to be spared, and the bundle is not. */
+static void small_calls_pass_a_full_quota(void **state)
+{
+    const char *requests[CALLS];
+    rig_stop(&rig);
+    partial_bytes_max = 1;
+    set_up(state);
+    partial_bytes_max = 0;
+    for (size_t i = 0; i < CALLS; i++) {
+        requests[i] = test_printf("%300zu", i + 1);
+    }
+    assert_ok(act_at_once(rig.client, requests, CALLS));
+    assert_int_equal(runs, CALLS);
 }
 
 static void a_new_connection_needs_a_new_offer(void **state)
@@ -342,6 +363,7 @@ int main(void)
         TEST(a_deadline_ends_only_its_own_call),
         TEST(calls_that_may_have_run_are_not_sent_again),
         TEST(a_refused_bundle_is_sent_again_as_plain_calls),
+        TEST(small_calls_pass_a_full_quota),
         TEST(a_new_connection_needs_a_new_offer),
         TEST(a_client_with_a_small_limit_sends_none),
     };

@@ -101,13 +101,8 @@ static void streams_do_not_wait_for_a_full_connection(void **state)
     for (int i = 0; i < STREAMS; i++) {
         assert_int_equal(result_wait(&results[i]), CHASSIS_DEADLINE_EXCEEDED);
     }
-    unsigned held = 0;
-    pthread_mutex_lock(&client->lock);
-    chassis_list_foreach (it, &client->active) {
-        held++;
-    }
-    pthread_mutex_unlock(&client->lock);
-    assert_in_range(held, 1, STREAMS);
+    assert_true(
+        rpc_client_transport->is_connected(client->balancer.endpoints[0]->channel->channel));
     tunnel_stop(&tunnel);
     chassis_client_free(client);
     for (int i = 0; i < STREAMS; i++) {
