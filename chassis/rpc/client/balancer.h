@@ -39,7 +39,8 @@ struct rpc_endpoint {
     bool learned; /* from its cluster; the target does not name it */
     bool former;  /* the target names it, and its cluster has no voter there */
     struct rpc_channel *channel;
-    unsigned refs; /* the list and each attempt */
+    unsigned refs;      /* the list and each attempt */
+    size_t stuck_bytes; /* of attempts whose callers have gone on */
 };
 
 struct rpc_balancer {

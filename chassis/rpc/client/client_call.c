@@ -367,6 +367,9 @@ bool rpc_unary_open_attempt(struct rpc_unary *u, const struct rpc_batch *batch)
                              &lane->attempt.choice, &u->error);
     }
     if (rc == 0) {
+        rc = rpc_lane_check_room(lane, &u->error);
+    }
+    if (rc == 0) {
         u->attempt_ns = now_ns;
         lane->op.in_company = (batch != NULL ? batch->n_expected : 1) >= rpc_bundle_calls_min;
         lane_open(lane, u->attempts == 0 ? RPC_FIRST_ATTEMPT : RPC_RETRY, set_alarm(u, now_ns));
@@ -412,6 +415,9 @@ static void leave_attempts(struct rpc_lane *stuck)
 static bool wind_up_rang(struct rpc_lane *lane)
 {
     enum rpc_wind_up state = rpc_client_op_check_wind_up(&lane->op, atomic_load(&lane->parts) != 0);
+    if (state == RPC_STUCK) {
+        rpc_lane_count_stuck(lane, true);
+    }
     if (state == RPC_STUCK && lane->u->decided == NULL) {
         leave_attempts(lane);
     }

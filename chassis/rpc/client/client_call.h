@@ -29,7 +29,8 @@ struct rpc_lane {
     struct rpc_tag send_tag, tag; /* of the attempt's send and its receive */
     atomic_uint parts;            /* of these, under way */
     enum lane_alarm alarm;
-    bool given_up; /* for silence; the retry is paid for */
+    size_t stuck_bytes; /* its part of its endpoint's */
+    bool given_up;      /* for silence; the retry is paid for */
     struct rpc_received received;
 };
 
@@ -104,6 +105,10 @@ void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(s
 /* Gives the lane the endpoint of its client's latest call in the batch, if they can share a bundle.
  * False: the balancer must choose. Under the client's lock. */
 bool rpc_lane_follow_batch(struct rpc_lane *own, const struct rpc_batch *batch, uint64_t now_ns);
+/* Counts the memory of an attempt that its caller leaves in a full connection, or ends that count. */
+void rpc_lane_count_stuck(struct rpc_lane *lane, bool is_stuck);
+/* Gives the chosen endpoint up if too much is stuck there. Under the client's lock. */
+int rpc_lane_check_room(struct rpc_lane *lane, struct chassis_error *err);
 /* Sends the opened attempts of one channel, and asks for their answers. The calls may be over when
  * it returns. */
 void rpc_lanes_send(struct rpc_lane *const *lanes, size_t n);

@@ -1,7 +1,13 @@
 /* Attempts of unary calls on the wire: one, or several in a bundle or a packet. */
 #include "rpc/client/client_call.h"
 
+#include "os/os.h"
 #include "rpc/bundle.h"
+
+enum {
+    STUCK_BYTES_MAX = 16 << 20, /* at one endpoint */
+    ATTEMPT_BYTES = 16 << 10,   /* about what an attempt holds besides its request */
+};
 
 void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(struct rpc_lane *))
 {
@@ -33,9 +39,37 @@ bool rpc_lane_follow_batch(struct rpc_lane *own, const struct rpc_batch *batch, 
     return true;
 }
 
+void rpc_lane_count_stuck(struct rpc_lane *lane, bool is_stuck)
+{
+    size_t bytes = is_stuck ? lane->u->request->len + ATTEMPT_BYTES : 0;
+    if (bytes != lane->stuck_bytes) {
+        pthread_mutex_lock(&lane->op.client->lock);
+        lane->attempt.choice.endpoint->stuck_bytes += bytes - lane->stuck_bytes;
+        pthread_mutex_unlock(&lane->op.client->lock);
+        lane->stuck_bytes = bytes;
+    }
+}
+
+int rpc_lane_check_room(struct rpc_lane *lane, struct chassis_error *err)
+{
+    struct rpc_choice *choice = &lane->attempt.choice;
+    struct rpc_endpoint *endpoint = choice->endpoint;
+    if (endpoint->stuck_bytes < STUCK_BYTES_MAX) {
+        return 0;
+    }
+    chassis_error_set(err, CHASSIS_UNAVAILABLE, "the connection to %s takes no more requests",
+                      endpoint->address);
+    rpc_balancer_learn(&lane->op.client->balancer, choice, RPC_UNREACHABLE,
+                       chassis_os_monotonic_ns());
+    choice->endpoint = NULL;
+    rpc_endpoint_unref(endpoint);
+    return CHASSIS_UNAVAILABLE;
+}
+
 static void part_over(struct rpc_lane *lane)
 {
     if (atomic_fetch_sub(&lane->parts, 1) == 1) {
+        rpc_lane_count_stuck(lane, false);
         lane->on_over(lane);
     }
 }

@@ -79,6 +79,38 @@ static void callers_do_not_wait_for_a_full_connection(void **state)
     rig_stop(&rig);
 }
 
+static void attempts_do_not_pile_up_in_a_full_connection(void **state)
+{
+    enum { CALLS = 12, BYTES = 3 << 20 };
+    static struct result results[CALLS];
+    static char request[BYTES];
+    const struct chassis_call_options soon = {.timeout_ms = 200};
+    struct rig rig;
+    struct tunnel tunnel;
+    struct result r;
+    rig_start(&rig, (struct chassis_server_options){0});
+    tunnel_start(&tunnel, chassis_http_grpc_port(rig.http));
+    struct chassis_client *client =
+        RIG_CLIENT(&rig, .target = test_printf("127.0.0.1:%u", tunnel.port));
+    assert_ok(probe(client, "Echo", "hello", NULL, &r));
+    tunnel_break(&tunnel);
+    memset(request, 'x', BYTES - 1);
+    for (int round = 0; strstr(r.text, "takes no more requests") == NULL; round++) {
+        assert_in_range(round, 0, 20);
+        for (int i = 0; i < CALLS; i++) {
+            probe_start(client, "Echo", request, &soon, &results[i]);
+        }
+        for (int i = 0; i < CALLS; i++) {
+            result_wait(&results[i]);
+        }
+        probe(client, "Echo", "", &soon, &r);
+    }
+    tunnel_stop(&tunnel);
+    test_wait_until(probe(client, "Echo", "", NULL, &r) != 0 && !strstr(r.text, "takes no more"));
+    chassis_client_free(client);
+    rig_stop(&rig);
+}
+
 static void streams_do_not_wait_for_a_full_connection(void **state)
 {
     enum { STREAMS = 256, BYTES = 64 << 10 };
@@ -116,6 +148,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_idle_stream_notices_a_silent_break),
         cmocka_unit_test(callers_do_not_wait_for_a_full_connection),
+        cmocka_unit_test(attempts_do_not_pile_up_in_a_full_connection),
         cmocka_unit_test(streams_do_not_wait_for_a_full_connection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
