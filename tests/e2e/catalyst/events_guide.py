@@ -22,6 +22,7 @@ def the_metrics(running):
     metrics = processes.http(catalyst.url("/metrics"))[2].decode()
     served = set(re.findall(r"^# TYPE (catalyst_\w+)", metrics, re.M))
     served.add("catalyst_group_lag_max")  # appears with the 1,000th group
+    served.add("catalyst_streams_lost")  # appears with a stream in NATS or Kafka
     served |= {"catalyst_leading", "catalyst_terms_total", "catalyst_relayed_calls_total"}  # in a cluster
     page = Path(processes.SOURCE, "docs/reference/catalyst.md").read_text(encoding="utf-8")
     listed = set(re.findall(r"^\| `(catalyst_\w+)`", page, re.M))

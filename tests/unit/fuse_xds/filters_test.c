@@ -233,7 +233,8 @@ static void a_route_names_its_authorization_server(void **state)
     assert_has(json, "'checkSettings':{'withRequestBody':{'maxRequestBytes':9},'httpService':{"
                      "'serverUri':{'uri':'guard/http','cluster':'guard/http','timeout':'5s'},"
                      "'pathPrefix':'/c','authorizationResponse':{'allowedUpstreamHeaders':{"
-                     "'patterns':[{'exact':'x-user'}]}},'retryPolicy':{'numRetries':3,");
+                     "'patterns':[{'exact':'x-user'}]}},'retryPolicy':{'retryBackOff':{"
+                     "'baseInterval':'0.010s','maxInterval':'5.010s'},'numRetries':3,");
     assert_has(world_json(FUSE_LISTENER, "listener/default"), "'clusterName':'route/closed'");
     fuse_resource_each(&world.source, FUSE_CLUSTER, note_cluster, names);
     assert_string_equal(names->data, "guard/http web/http ");
