@@ -22,6 +22,7 @@ console: {grpc: 2200, http: 2300}
 
 {{/* Helm has lost the spelling of a number: 1.10 arrives as 1.1. */}}
 {{- define "draft.tag" -}}
+{{- if regexMatch "://|[:@][^/]*$" (toString .Values.image.repository) }}{{ fail "image.repository must have no scheme and no tag: put the tag in image.tag" }}{{ end -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
 {{- if kindIs "float64" $tag -}}
 {{- $tag = toJson $tag -}}

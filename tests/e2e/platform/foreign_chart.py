@@ -103,6 +103,7 @@ def helm_passes_values_on_as_they_were_written(running):
     blueprint = container(templates("defaults: {env: {A: 1000000}}")["blueprint"])
     check({"name": "A", "value": "1000000"} in blueprint["env"], "a large number stays as it was written")
     check("put it in quotes" in install("image: {tag: 1.10}").err, "a tag that would lose a digit is refused")
+    check("for each service" in install("defaults: {storage: 50Gi}").out, "a default without effect warns")
     out = install("fuse: {service: {loadBalancerSourceRanges: [192.0.2.0/24], externalTrafficPolicy: Local,"
                   " externalTraficPolicy: Local}}").out
     check('loadBalancerSourceRanges: ["192.0.2.0/24"]' in out and 'externalTrafficPolicy: "Local"' in out,
