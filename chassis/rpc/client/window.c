@@ -9,7 +9,7 @@ enum { WINDOW_CALLS = 64, PAUSE_MS = 25, PAUSE_MS_MAX = 400 };
 
 uint64_t rpc_window_silence_ms = 25;
 
-static void look_after(struct rpc_window *w, uint64_t now_ns, uint64_t ms)
+static void arm_timer(struct rpc_window *w, uint64_t now_ns, uint64_t ms)
 {
     rpc_timer_start(&w->timer, MIN(now_ns + ms * CHASSIS_NS_PER_MS, w->urgent_ns));
 }
@@ -36,7 +36,7 @@ static void on_timer(struct chassis_timer *timer)
     chassis_queue_init(&calls);
     take_calls(w, &calls);
     if (w->waiting.n != 0) {
-        look_after(w, now_ns, rpc_window_silence_ms);
+        arm_timer(w, now_ns, rpc_window_silence_ms);
     }
     w->send(&calls);
 }
@@ -47,7 +47,7 @@ void rpc_window_open(struct rpc_window *w, struct chassis_queue *ret_first)
     w->timer.run = on_timer;
     take_calls(w, ret_first);
     if (w->waiting.n != 0) {
-        look_after(w, chassis_os_monotonic_ns(), rpc_window_silence_ms);
+        arm_timer(w, chassis_os_monotonic_ns(), rpc_window_silence_ms);
     }
 }
 
@@ -84,7 +84,7 @@ bool rpc_window_take_back(struct rpc_window *w, struct chassis_task *call, uint6
         w->paused_until_ns = now_ns + w->pause_ms * CHASSIS_NS_PER_MS;
     }
     w->paused_until_ns = MAX(w->paused_until_ns, now_ns + delay_ms * CHASSIS_NS_PER_MS);
-    look_after(w, w->paused_until_ns, 0);
+    arm_timer(w, w->paused_until_ns, 0);
     CHASSIS_ASSERT(w->n_sent != 0);
     w->n_sent--;
     chassis_queue_push(&w->waiting, call);
