@@ -49,8 +49,10 @@ def an_engine_of_the_last_release_is_taken(running):
     place = running.directory("engines")
     built = Path(processes.BIN, "../lib/draft/sql-sqlite.so").read_bytes()
     check(b"chassis_sql_engine_4" in built, "the newest entry has this name")
-    Path(place, "sql-sqlite.so").write_bytes(built.replace(b"chassis_sql_engine_4", b"chassis_sql_engine_x"))
-    db = Ledger(running, [f"--databases.main.url=sqlite:{place}/app.db", f"--databases.main.engines={place}"])
+    # Under ASan, the plugin looks up a marker for each entry. So the new name is one that exists already.
+    Path(place, "sql-sqlite.so").write_bytes(built.replace(b"chassis_sql_engine_4", b"chassis_sql_engine_3"))
+    db = Ledger(running, [f"--databases.main.url=sqlite:{place}/app.db", f"--databases.main.engines={place}"],
+                env={"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + " detect_odr_violation=0"})
     row = [1, "two", *range(3, 20)]
     check(db.start().sql(f"SELECT {', '.join(map(repr, row))}") == row, "it hands a row over cell by cell")
 
