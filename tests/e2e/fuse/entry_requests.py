@@ -5,7 +5,9 @@ import json
 import os
 import signal
 import socket
+import socketserver
 import ssl
+import struct
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +18,7 @@ import processes
 from application import Application, ask
 from certificates import Authority
 from e2e import check, dctl, dctl_ok, main, wait_for
+from http2 import END_HEADERS, END_STREAM, HEADERS, SETTINGS
 from processes import free_port, http
 from proxy import FUSE_FLAGS, Proxy, both_proxies, differs, listens_alone
 from routing import add_route
@@ -131,11 +134,60 @@ def a_timeout_ends_all_attempts_and_side_effects_are_not_repeated(running):
               f"{method} {path} runs {runs} times")
         check(("side effects" in door.explain(path, method)["retries"]) == (runs == 1), "explain agrees")
     check(ask(door.port, "/old/x")[1]["path"] == "/old/new/x", "a route with a timeout rewrites once")
+    check_that_a_target_may_close_idle_connections(door)
     running.echo(door.cluster)
     wait_for("a gRPC call by a route with a timeout", lambda: by_grpc(f"127.0.0.1:{door.port}")("hi") is None)
     processes.pause(max(0, began + 4 - time.monotonic()))  # time for ten attempts; three fit into the timeout
     attempts = max(door.app.requests.count(("GET", path)) for path in slow)
     check(attempts <= 7, f"the timeout ends the attempts, after {attempts}")
+
+
+class Closing(socketserver.StreamRequestHandler):
+    """A target that closes its connection just as the second request comes, by either protocol."""
+    ACK, GOAWAY, STATUS_200 = 1, 7, b"\x88"
+
+    def handle(self):
+        line = self.rfile.readline()
+        while self.rfile.readline().strip():
+            pass
+        if line.startswith(b"PRI"):
+            self.serve_http2()
+        elif line:
+            self.wfile.write(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
+            self.rfile.peek(1)
+            self.server.closed.set()
+
+    def serve_http2(self):
+        def send(kind, flags, stream, payload=b""):
+            self.wfile.write(struct.pack("!xHBBI", len(payload), kind, flags, stream) + payload)
+        self.rfile.read(len("SM\r\n\r\n"))
+        send(SETTINGS, 0, 0)
+        while head := self.rfile.read(9):
+            size, kind, flags, stream = struct.unpack("!xHBBI", head)
+            self.rfile.read(size)
+            if (kind, flags) == (SETTINGS, 0):
+                send(SETTINGS, self.ACK, 0)
+            elif (kind, stream) == (HEADERS, 1):
+                send(HEADERS, END_HEADERS | END_STREAM, 1, self.STATUS_200)
+            elif kind == HEADERS:
+                send(self.GOAWAY, 0, 0, struct.pack("!II", 1, 0))
+
+
+def check_that_a_target_may_close_idle_connections(door):
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Closing) as server:
+        server.daemon_threads, server.closed = True, threading.Event()
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        targets = [{"host": "127.0.0.1", "port": server.server_address[1]}]
+        add_route(door.fuse, "idle1", {"path": "/idle1"}, targets)
+        add_route(door.fuse, "idle2", {"path": "/idle2"}, targets, enable_http2=True)
+        door.settle()
+        seen = [ask(door.port, "/idle2", "POST")[0] for _ in range(3)]
+        check(seen == [200] * 3, f"GOAWAY fails no new client: {seen}")
+        check(ask(door.port, "/idle1", "POST")[0] == 200, "a connection of HTTP/1.1 is idle")
+        if differs(haproxy=False, envoy=True):
+            wait_for("Envoy to close it first", server.closed.is_set)
+        check(ask(door.port, "/idle1", "POST")[0] == 200, "a new client gets another")
+        server.shutdown()
 
 
 class Held:

@@ -3,11 +3,15 @@
 #include "world.h"
 
 #define EDS "'edsClusterConfig':{'edsConfig':{'ads':{},'resourceApiVersion':'V3'}"
-#define HTTP2                                                                                      \
+#define PROTOCOL(options)                                                                          \
     "'typedExtensionProtocolOptions':{'envoy.extensions.upstreams.http.v3.HttpProtocolOptions':"   \
-    "{'@type':'type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions',"       \
-    "'explicitHttpConfig':{'http2ProtocolOptions':{}}}}"
-#define MANY "2147483647"
+    "{'@type':'type.googleapis.com/"                                                               \
+    "envoy.extensions.upstreams.http.v3.HttpProtocolOptions'," options "}}"
+#define HTTP1                                                                                      \
+    PROTOCOL("'commonHttpProtocolOptions':{'idleTimeout':'1s'},"                                   \
+             "'explicitHttpConfig':{'httpProtocolOptions':{}}")
+#define HTTP2 PROTOCOL("'explicitHttpConfig':{'http2ProtocolOptions':{}}")
+#define MANY  "2147483647"
 #define LIMITS(requests, retries)                                                                  \
     "'circuitBreakers':{'thresholds':[{'maxConnections':" MANY ",'maxPendingRequests':" MANY       \
     ",'maxRequests':" requests ",'maxRetries':" retries "}]}"
@@ -25,10 +29,10 @@ static void a_service_is_a_cluster_by_grpc_and_by_http(void **state)
                     "{'name':'echo','type':'EDS'," EDS "}," USUAL "," HTTP2 "}");
     assert_int_equal(world.revision, 0);
     assert_resource(FUSE_CLUSTER, "echo/http",
-                    "{'name':'echo/http','type':'EDS'," EDS "}," USUAL "}");
+                    "{'name':'echo/http','type':'EDS'," EDS "}," USUAL "," HTTP1 "}");
     assert_resource(FUSE_CLUSTER, "echo/websocket",
                     "{'name':'echo/websocket','type':'EDS'," EDS ",'serviceName':'echo'}," USUAL
-                    "}");
+                    "," HTTP1 "}");
     assert_false(world_exists(FUSE_ENDPOINTS, "echo/websocket"));
 }
 
@@ -45,7 +49,8 @@ static void a_fixed_ip_address_has_endpoints_a_name_is_for_dns(void **state)
                     "{'name':'db.example.com:80/http','type':'LOGICAL_DNS'," NO_LIMITS ","
                     "'dnsLookupFamily':'V4_PREFERRED'," PROBES ",'loadAssignment':{'clusterName':"
                     "'db.example.com:80/http','endpoints':[{'lbEndpoints':[{'endpoint':{'address':"
-                    "{'socketAddress':{'address':'db.example.com','portValue':80}}}}]}]}}");
+                    "{'socketAddress':{'address':'db.example.com','portValue':80}}}}]}]}," HTTP1
+                    "}");
     assert_false(world_exists(FUSE_ENDPOINTS, "db.example.com:80/http"));
 }
 

@@ -125,11 +125,10 @@ static void mirrors_have_clusters(void **state)
                "{'cluster':'next/http','runtimeFraction':{'defaultValue':{'numerator':5000,");
     fuse_resource_each(&world.source, FUSE_CLUSTER, note_cluster, names);
     assert_string_equal(names->data, "[::1]:1/http next/http web/http ");
-    assert_has(
-        put("default",
-            TO_WEB ",'attemptTimeout':'1s','retry':{'codes':[503],'retries':1,'allMethods':true}"),
-        "'connect-failure,retriable-status-codes','numRetries':1,'perTryTimeout':'1s'," ELSEWHERE
-        ",'retriableStatusCodes':[503]");
+    assert_has(put("default", TO_WEB
+                   ",'attemptTimeout':'1s','retry':{'codes':[503],'retries':1,'allMethods':true}"),
+               "'connect-failure,retriable-status-codes,refused-stream','numRetries':1,'"
+               "perTryTimeout':'1s'," ELSEWHERE ",'retriableStatusCodes':[503]");
     assert_false(world_exists(FUSE_CLUSTER, "next/http"));
 }
 

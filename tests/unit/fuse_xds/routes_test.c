@@ -41,7 +41,7 @@ static void hosts_come_with_their_routes_in_order_of_precedence(void **state)
     "envoy.extensions.filters.http.buffer.v3.BufferPerRoute','disabled':true},"                    \
     "'envoy.filters.http.ext_authz':{'@type':'type.googleapis.com/"                                \
     "envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute','disabled':true}},"              \
-    "'retryPolicy':{'retryOn':'connect-failure','numRetries':3," ELSEWHERE "}}"
+    "'retryPolicy':{'retryOn':'connect-failure,refused-stream','numRetries':3," ELSEWHERE "}}"
     assert_resource(
         FUSE_ROUTES, "listener/default",
         test_printf(
@@ -188,33 +188,39 @@ static void rewrite_timeout_and_retries(void **state)
 {
     struct fuse_route route = {.name = "r", .prefix_rewrite = "/v1", .timeout_ms = 2500};
     route.retry = (struct fuse_retry){.on = 0x3fe, .retries = 3, .all_methods = true};
-    assert_action(&route,
-                  "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
-                  "'retryOn':'connect-failure,reset,gateway-error,5xx,cancelled,deadline-exceeded,"
-                  "internal,resource-exhausted,unavailable','numRetries':3," ELSEWHERE "}}");
+    assert_action(
+        &route,
+        "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
+        "'retryOn':'connect-failure,reset,gateway-error,5xx,cancelled,deadline-exceeded,"
+        "internal,resource-exhausted,unavailable,refused-stream','numRetries':3," ELSEWHERE "}}");
     route.retry = (struct fuse_retry){.on = 1 << 1, .retries = 1, .per_try_timeout_ms = 1000};
     route.retry.backoff_max_ms = 10;
-    assert_action(&route,
-                  "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
-                  "'retryOn':'connect-failure','numRetries':1,'perTryTimeout':'1s'," ELSEWHERE ","
-                  "'retryBackOff':{'baseInterval':'0.010s','maxInterval':'0.010s'}}}");
+    assert_action(
+        &route,
+        "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
+        "'retryOn':'connect-failure,refused-stream','numRetries':1,'perTryTimeout':'1s'," ELSEWHERE
+        ","
+        "'retryBackOff':{'baseInterval':'0.010s','maxInterval':'0.010s'}}}");
     route.retry.backoff_base_ms = 50;
     route.retry.backoff_max_ms = 0;
     route.retry.all_methods = true;
     route.retry.on = 1 << 4; /* and where no connection was made */
-    assert_action(
-        &route, "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
-                "'retryOn':'connect-failure,5xx','numRetries':1,'perTryTimeout':'1s'," ELSEWHERE ","
-                "'retryBackOff':{'baseInterval':'0.050s','maxInterval':'0.500s'}}}");
+    assert_action(&route,
+                  "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
+                  "'retryOn':'connect-failure,5xx,refused-stream','numRetries':1,'perTryTimeout':'"
+                  "1s'," ELSEWHERE ","
+                  "'retryBackOff':{'baseInterval':'0.050s','maxInterval':'0.500s'}}}");
 }
 
 static void requests_with_side_effects_are_not_repeated_once_sent(void **state)
 {
     world_route(5, .name = "r", .retry = {.on = 1 << 4 | 1 << 9, .retries = 1});
     assert_has(world_match("listener/default", 0, 0), "'regex':'GET|HEAD|OPTIONS|TRACE'");
-    assert_has(world_action("listener/default", 0, 0), "'connect-failure,5xx,unavailable'");
+    assert_has(world_action("listener/default", 0, 0),
+               "'connect-failure,5xx,unavailable,refused-stream'");
     assert_json(world_match("listener/default", 0, 1), "{'prefix':'/'}");
-    assert_has(world_action("listener/default", 0, 1), "'connect-failure,unavailable'");
+    assert_has(world_action("listener/default", 0, 1),
+               "'connect-failure,unavailable,refused-stream'");
 }
 
 static void hash_keys(void **state)

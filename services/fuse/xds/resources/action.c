@@ -40,7 +40,8 @@ static void retry_elsewhere(ROUTE(RetryPolicy) * policy, struct chassis_arena *a
     policy->host_selection_retry_max_attempts = FUSE_HOST_DRAWS;
 }
 
-/* A proxy can always retry after a connection failure. */
+/* A proxy can always retry after a connection failure. Nor has a refused stream of HTTP/2 run, such
+ * as one that crosses the GOAWAY of an idle connection. */
 static ROUTE(RetryPolicy) * retry_of(const struct fuse_retry *retry, enum fuse_audience audience,
                                      bool side_effects, struct chassis_arena *arena)
 {
@@ -54,6 +55,7 @@ static ROUTE(RetryPolicy) * retry_of(const struct fuse_retry *retry, enum fuse_a
             chassis_buf_append_str(&words, retry_words[i]);
         }
     }
+    chassis_buf_append_str(&words, audience == FUSE_FOR_ENVOY ? ",refused-stream" : "");
     policy->retry_on =
         chassis_arena_strndup(arena, words.len != 0 ? (char *)words.data : "", words.len);
     chassis_buf_fini(&words);

@@ -66,16 +66,25 @@ static void discover_by_dns(CLUSTER(Cluster) * cluster, const char *host, uint16
         ENVOY__CONFIG__CLUSTER__V3__CLUSTER__DNS_LOOKUP_FAMILY__V4_PREFERRED;
 }
 
-/* Proxies default to HTTP/1.1. */
-static void speak_http2(CLUSTER(Cluster) * cluster, struct chassis_arena *arena)
+/* A request is lost if the target closes an idle connection of HTTP/1.1 just then, and it cannot be
+ * repeated, because it may have run. So Envoy closes first: gunicorn waits 2 s, and Node 5 s. */
+static void choose_protocol(CLUSTER(Cluster) * cluster, bool http2, struct chassis_arena *arena)
 {
-    CORE(Http2ProtocolOptions) *http2 = CORE_NEW(arena, http2_protocol_options);
+    enum { IDLE_MS = 1000 };
     UPSTREAM(HttpProtocolOptions__ExplicitHttpConfig) *config =
         UPSTREAM_NEW(arena, http_protocol_options__explicit_http_config);
-    config->protocol_config_case =
-        ENVOY__EXTENSIONS__UPSTREAMS__HTTP__V3__HTTP_PROTOCOL_OPTIONS__EXPLICIT_HTTP_CONFIG__PROTOCOL_CONFIG_HTTP2_PROTOCOL_OPTIONS;
-    config->http2_protocol_options = http2;
     UPSTREAM(HttpProtocolOptions) *options = UPSTREAM_NEW(arena, http_protocol_options);
+    if (http2) {
+        config->protocol_config_case =
+            ENVOY__EXTENSIONS__UPSTREAMS__HTTP__V3__HTTP_PROTOCOL_OPTIONS__EXPLICIT_HTTP_CONFIG__PROTOCOL_CONFIG_HTTP2_PROTOCOL_OPTIONS;
+        config->http2_protocol_options = CORE_NEW(arena, http2_protocol_options);
+    } else {
+        config->protocol_config_case =
+            ENVOY__EXTENSIONS__UPSTREAMS__HTTP__V3__HTTP_PROTOCOL_OPTIONS__EXPLICIT_HTTP_CONFIG__PROTOCOL_CONFIG_HTTP_PROTOCOL_OPTIONS;
+        config->http_protocol_options = CORE_NEW(arena, http1_protocol_options);
+        options->common_http_protocol_options = CORE_NEW(arena, http_protocol_options);
+        options->common_http_protocol_options->idle_timeout = fuse_message_ms(arena, IDLE_MS);
+    }
     options->upstream_protocol_options_case =
         ENVOY__EXTENSIONS__UPSTREAMS__HTTP__V3__HTTP_PROTOCOL_OPTIONS__UPSTREAM_PROTOCOL_OPTIONS_EXPLICIT_HTTP_CONFIG;
     options->explicit_http_config = config;
@@ -207,9 +216,7 @@ bool fuse_cluster_build(const struct fuse_resource_source *source, const char *n
     } else {
         discover_by_dns(cluster, parsed.host, parsed.port, arena);
     }
-    if (parsed.http2 && !parsed.websocket) {
-        speak_http2(cluster, arena);
-    }
+    choose_protocol(cluster, parsed.http2 && !parsed.websocket, arena);
     break_circuit(cluster, breaker, arena);
     keep_alive(cluster, arena);
     fuse_tls_of_cluster(source, target, &parsed, cluster, arena);
