@@ -15,7 +15,7 @@ secrets:
 dnsCacheSeconds: 30
 
 # For all services. Each service below takes the same keys, which then win.
-# replicas, storage and enabled have no default: set them for each service.
+# replicas, storage and enabled have no effect here: set them for each service.
 defaults:
   env: {} # such as DRAFT_SERVICE_LOGGING_LEVEL: debug
   resources:

@@ -31,6 +31,42 @@ console: {grpc: 2200, http: 2300}
 {{ $tag }}
 {{- end }}
 
+{{/* A list in JSON of the values that have no effect. Refusing them, or giving them one, would break
+the upgrade of an installation that has them. */}}
+{{- define "draft.warnings" -}}
+{{- $warnings := list -}}
+{{- $known := append (include "draft.serviceKeys" . | fromYamlArray) "annotations" -}}
+{{- $unused := dict "defaults" (list "enabled" "replicas" "storage" "url")
+    "fuse" (list "shrinkTo" "storage" "storageClass" "url")
+    "console" (list "replicas" "shrinkTo" "storage" "storageClass") -}}
+{{- range $name := list "defaults" "blueprint" "catalyst" "draco" "drasi" "fuse" "console" -}}
+  {{- $values := get $.Values $name | default dict -}}
+  {{- range $key, $_ := $values.service -}}
+    {{- if not (and (eq $name "fuse") (has $key $known)) -}}
+      {{- $warnings = append $warnings (printf "%s.service.%s has no effect. Only fuse.service has, with %s." $name (regexReplaceAll "[^ -~]" $key "?") (join ", " $known)) -}}
+    {{- end -}}
+  {{- end -}}
+  {{- range $key := get $unused $name | default (list "url") -}}
+    {{- if hasKey $values $key -}}
+      {{- $advice := ternary (printf "Set %s for each service that takes it." $key) "Remove it." (eq $name "defaults") -}}
+      {{- $warnings = append $warnings (printf "%s.%s has no effect. %s" $name $key $advice) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- if kindIs "float64" .Values.image.tag -}}
+  {{- $warnings = append $warnings (printf "image.tag was read as a number, and the tag is %q. Put it in quotes." (include "draft.tag" .)) -}}
+{{- end -}}
+{{- toJson $warnings -}}
+{{- end }}
+
+{{/* Takes (list KEY VALUE). Kubernetes would refuse the value too, but name only a regular expression. */}}
+{{- define "draft.checkQuantity" -}}
+{{- $value := last . | toString | trim -}}
+{{- if not (regexMatch "^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$" $value) -}}
+{{- fail (printf "%s is %q, which is not a quantity of Kubernetes: write it like 20Gi, 512Mi or 20G, or 100m for cpu" (first .) $value) -}}
+{{- end -}}
+{{- end }}
+
 {{/* The following take (dict "root" $ "name" SERVICE). */}}
 
 {{/* These labels can never change, so they hold no version. */}}
@@ -161,6 +197,11 @@ merged rather than replaced, and one without a name is the first. */}}
 {{- $values := include "draft.values" . | fromYaml -}}
 {{- $ports := get (include "draft.ports" . | fromYaml) .name -}}
 {{- $holder := ternary "console" "machine" (eq .name "console") -}}
+{{- range $kind := list "requests" "limits" -}}
+{{- range $key, $value := get ($values.resources | default dict) $kind | default dict -}}
+{{- if $value }}{{ include "draft.checkQuantity" (list (printf "resources.%s.%s of %s" $kind $key $.name) $value) }}{{ end -}}
+{{- end -}}
+{{- end -}}
 {{- $files := list "ca.pem" (printf "%s.pem" $holder) (printf "%s.key" $holder) -}}
 {{- if .replicated }}{{ $files = append $files (printf "%s.secret" .name) }}{{ end -}}
 {{- if eq .name "catalyst" }}{{ $files = append $files "devices.secret" }}{{ end -}}

@@ -1,3 +1,10 @@
+{{- if not (dig "enabled" true .Values.blueprint) }}
+{{- fail "Blueprint cannot be switched off, because every other service needs it: remove blueprint.enabled" }}
+{{- end }}
+{{- /* helm template does not print the notes. */}}
+{{- range include "draft.warnings" . | fromJsonArray }}
+# WARNING: {{ . }}
+{{- end }}
 # Gives each node its name. A node is ready only with a majority, so the names must come first.
 apiVersion: v1
 kind: Service
@@ -12,6 +19,7 @@ spec:
 {{- $service := dict "root" $ "name" $name "replicated" true }}
 {{- $values := include "draft.values" $service | fromYaml }}
 {{- if or (eq $name "blueprint") $values.enabled }}
+{{- include "draft.checkQuantity" (list (printf "%s.storage" $name) $values.storage) }}
 {{- $running := lookup "apps/v1" "StatefulSet" $.Release.Namespace (printf "%s-%s" $.Release.Name $name) | dig "spec" "replicas" 0 | int }}
 {{- if and (lt (int $values.replicas) $running) (ne (int $values.shrinkTo) (int $values.replicas)) }}
 {{- fail (printf "%s has %d nodes, and stopping some may cost the majority. First run dctl cluster remove for each pod from %s-%s-%d on, then add --set %s.shrinkTo=%d" $name $running $.Release.Name $name (int $values.replicas) $name (int $values.replicas)) }}

@@ -90,7 +90,10 @@ def helm_refuses_mistakes(running):
     check(run([HELM, "lint", "--strict", CHART, "--set=image.repository=draft"]).code == 0, "helm lint")
     for setting, cause in (("image.tag=1", "set image.repository"), ("blueprint.replica=5", "replica"),
                            ("blueprint.replicas=0", "minimum"), ("fuse.podTemplate.labels.a=b", "labels"),
-                           ("image.repository=a,blueprint.shrinkTo=1", "would confirm a later mistake")):
+                           ("image.repository=a,blueprint.shrinkTo=1", "would confirm a later mistake"),
+                           ("image.repository=a,blueprint.enabled=false", "every other service needs it"),
+                           ("image.repository=a,draco.storage=20GB", 'draco.storage is "20GB", which is not'),
+                           ("image.repository=a,fuse.resources.limits.memory=1gb", "limits.memory of fuse")):
         done = run([HELM, "template", CHART, f"--set={setting}"])
         check(done.code != 0 and cause in done.err, f"{setting} is refused")
 
@@ -103,13 +106,20 @@ def helm_passes_values_on_as_they_were_written(running):
     blueprint = container(templates("defaults: {env: {A: 1000000}}")["blueprint"])
     check({"name": "A", "value": "1000000"} in blueprint["env"], "a large number stays as it was written")
     check("put it in quotes" in install("image: {tag: 1.10}").err, "a tag that would lose a digit is refused")
-    check("for each service" in install("defaults: {storage: 50Gi}").out, "a default without effect warns")
+    check(templates("{draco: {storage: 1.5Ti}, drasi: {enabled: false, storage: 20GB}, defaults: {resources:"
+                    " {limits: {cpu: 0.5, memory: 2000000000}}}}"), "quantities pass, and unused values")
     out = install("fuse: {service: {loadBalancerSourceRanges: [192.0.2.0/24], externalTrafficPolicy: Local,"
                   " externalTraficPolicy: Local}}").out
     check('loadBalancerSourceRanges: ["192.0.2.0/24"]' in out and 'externalTrafficPolicy: "Local"' in out,
           "the restrictions of a load balancer")
-    check(out.count("WARNING") == 1 and "fuse.service.externalTraficPolicy has no effect" in out,
-          "a misspelt key is named")
+    check(re.findall(r"^WARNING: (\S+) has no effect", out, re.M) == ["fuse.service.externalTraficPolicy"],
+          "the notes name a misspelt key")
+    unused = ('{defaults: {replicas: 1, storage: 50Gi}, draco: {url: a}, fuse: {service: {"a\\nb": c}},'
+              ' console: {replicas: 2}}')
+    out = run([HELM, "template", CHART, "--set=image.repository=draft", "--values=-"], stdin=unused).out
+    check(re.findall(r"^# WARNING: (\S+) has no effect", out, re.M) ==
+          ["defaults.replicas", "defaults.storage", "draco.url", "fuse.service.a?b", "console.replicas"],
+          "helm template names values without effect")
 
 
 def the_guide_keeps_no_backup_that_was_cut(running):
