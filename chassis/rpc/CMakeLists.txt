@@ -9,7 +9,7 @@ chassis_module(NAME rpc LAYER 3
         client/balancer.c client/channel.c client/client.c client/client_call.c client/client_callback.c
         client/client_headers.c
         client/client_lane.c client/client_metrics.c client/client_op.c client/client_open.c
-        client/client_reply.c client/client_stream.c client/client_sync.c client/cluster.c
+        client/client_reply.c client/client_retry.c client/client_stream.c client/client_sync.c client/cluster.c
         client/cluster_view.c client/cost.c client/declared.c client/denials.c client/ejection.c client/failure_log.c client/hedge.c
         client/outbox.c client/outgoing.c client/queue.c client/reflect.c client/retry.c client/session.c
         client/stream_states.c client/throttle.c client/transport.c client/window.c

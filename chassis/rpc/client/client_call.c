@@ -1,16 +1,15 @@
-/* The course of a unary call: throttling, attempts, retries, the hedge, the answer. */
+/* The course of a unary call: throttling, attempts, the hedge, the answer. */
 #include "rpc/client/client_call.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/fault.h"
 #include "os/os.h"
 #include "proto/check.h"
 #include "proto/message.h"
 #include "rpc/bundle.h"
 
-enum { LOST_MAX = 2, COPY_BYTES_MAX = 4096 };
+enum { COPY_BYTES_MAX = 4096 };
 
 static struct chassis_client *client_of(const struct rpc_unary *u)
 {
@@ -118,80 +117,6 @@ static void fail_later(struct rpc_unary *u)
 
 /* ---- after an attempt ---- */
 
-/* A client that leaves slow nodes may spend its last attempt on one that is down. It then gets one
- * more, which waits for a slow node. */
-static unsigned attempts_allowed(const struct rpc_unary *u, const struct rpc_result *r)
-{
-    const struct chassis_client *c = client_of(u);
-    bool after_slow = u->attempt_ns >= u->out.started_ns + CHASSIS_NS_PER_S;
-    bool down = r->never_run && r->code == CHASSIS_UNAVAILABLE &&
-                chassis_os_monotonic_ns() < u->attempt_ns + CHASSIS_NS_PER_S;
-    return u->excused + c->attempts_max +
-           (c->attempt_ms != 0 && c->balancer.n > 1 && after_slow && down);
-}
-
-/* Whether another attempt could do better, and is safe. */
-static bool is_worth_a_retry(const struct rpc_unary *u, const struct rpc_result *r, bool other)
-{
-    if (u->retry_forbidden || u->attempts >= attempts_allowed(u, r)) {
-        return false;
-    }
-    if (r->verdict == RPC_EXCUSED) { /* overload: one other instance, or when it says */
-        return r->never_run && (r->pushback == RPC_PUSHBACK_WAIT || (other && u->refusals == 1));
-    }
-    return r->code == CHASSIS_UNAVAILABLE && (r->never_run || u->repeatable != RPC_ONLY_UNSENT);
-}
-
-/* Starts the timer of the next attempt, if there is to be one. That is under the lock, so that a
- * cancellation can expire it. */
-static bool retry(struct rpc_lane *lane, const struct rpc_result *result)
-{
-    struct rpc_unary *u = lane->u;
-    struct chassis_client *client = client_of(u);
-    uint64_t now_ns = chassis_os_monotonic_ns();
-    pthread_mutex_lock(&client->lock);
-    bool other = client->balancer.n > 1;
-    uint64_t delay_ns =
-        rpc_retry_delay_ns(u->attempts + 1, chassis_prng_unit(&client->balancer.prng));
-    if (result->pushback == RPC_PUSHBACK_WAIT) {
-        delay_ns = result->pushback_ms * CHASSIS_NS_PER_MS;
-    } else if (result->unbundled || (other && u->attempts == 1)) {
-        delay_ns = 0; /* the first retry goes to another endpoint: nothing to wait for */
-    } else if (result->code == CHASSIS_UNAVAILABLE && CHASSIS_FAULT("rpc.client.retry.late")) {
-        delay_ns = 3600 * CHASSIS_NS_PER_S;
-    }
-    u->excused += result->unbundled;
-    bool wanted = is_worth_a_retry(u, result, other) && u->main.op.ending == 0 &&
-                  now_ns + delay_ns < u->out.deadline_ns;
-    bool paid = wanted && (result->unbundled || lane->given_up || lane->op.moved ||
-                           rpc_budget_take(&client->retries, now_ns));
-    if (paid) {
-        rpc_timer_start(&u->main.op.timer, now_ns + delay_ns);
-    }
-    pthread_mutex_unlock(&client->lock);
-    if (wanted && !paid) {
-        rpc_target_count_failed_fast(client->metrics, RPC_NO_BUDGET);
-    }
-    return paid;
-}
-
-/* Leaves a call that has never run to the window of its fan-out, which sends it again. */
-static bool return_to_window(struct rpc_unary *u, uint64_t delay_ms)
-{
-    if (u->window == NULL || u->retry_forbidden ||
-        !rpc_window_take_back(u->window, &u->task, delay_ms)) {
-        return false;
-    }
-    u->excused = u->attempts;
-    u->refusals = 0;
-    u->failed = u->throttled = false;
-    u->is_returned = true;
-    pthread_mutex_lock(&client_of(u)->lock); /* a cancellation expires the timer */
-    rpc_timer_start(&u->main.op.timer, u->main.op.ending != 0 ? 0 : UINT64_MAX);
-    pthread_mutex_unlock(&client_of(u)->lock);
-    return true;
-}
-
 /* The lane decides the call. Returns why that was ended here, if it was. */
 static int decide(struct rpc_lane *lane, struct rpc_lane *other, const struct rpc_result *result)
 {
@@ -213,25 +138,6 @@ static int decide(struct rpc_lane *lane, struct rpc_lane *other, const struct rp
     }
     pthread_mutex_unlock(&client->lock);
     return ending;
-}
-
-/* A request that crashes its handler would otherwise end one instance after the other. */
-static void count_lost_connection(struct rpc_lane *lane, const struct rpc_result *result)
-{
-    struct rpc_unary *u = lane->u;
-    bool lost = result->verdict == RPC_UNREACHABLE && !result->never_run && !result->broken_off &&
-                !lane->given_up && !lane->op.moved;
-    if (!lost || ++u->lost != LOST_MAX) {
-        return;
-    }
-    char trace_id[33];
-    chassis_trace_id_text(&u->out.trace, trace_id);
-    u->retry_forbidden = true;
-    chassis_log_warn(
-        client_of(u)->log,
-        "a call has lost two connections and is not sent again: it may crash its server",
-        chassis_f_str("target", client_of(u)->name), chassis_f_str("method", u->out.path),
-        chassis_f_str("trace_id", trace_id));
 }
 
 static void on_attempt_over(struct rpc_lane *lane)
@@ -258,12 +164,13 @@ static void on_attempt_over(struct rpc_lane *lane)
     u->refusals += result.verdict == RPC_EXCUSED && result.never_run;
     rpc_attempt_end(&u->out, &lane->attempt, &result);
     if (result.verdict != RPC_SERVED && !ended_here) {
-        count_lost_connection(lane, &result);
+        rpc_lane_count_lost_connection(lane, &result);
         if (is_running(other)) {
             return; /* that one may do better */
         }
         bool refused = result.verdict == RPC_EXCUSED && reply->not_run;
-        if (retry(lane, &result) || (refused && return_to_window(u, result.pushback_ms))) {
+        if (rpc_lane_schedule_retry(lane, &result) ||
+            (refused && rpc_unary_return_to_window(u, result.pushback_ms))) {
             rpc_received_clear(&u->main.received);
             return;
         }
@@ -500,7 +407,7 @@ static void on_timer(struct chassis_timer *timer)
         rpc_window_end_pause(u->window);
         return;
     }
-    if (u->throttled && return_to_window(u, 0)) {
+    if (u->throttled && rpc_unary_return_to_window(u, 0)) {
         return;
     }
     if (u->throttled) {

@@ -1,5 +1,5 @@
 /* A unary call from inside the module: its course (client_call.c), its attempts on the wire
- * (client_lane.c), and its forms (client_callback.c, client_sync.c).
+ * (client_lane.c), its retries (client_retry.c), and its forms (client_callback.c, client_sync.c).
  *
  * Attempts run in two lanes. The main lane makes the first attempt and the retries, one after the
  * other. The hedge lane makes at most one attempt, beside one of those. The first lane with a final
@@ -112,5 +112,13 @@ int rpc_lane_check_room(struct rpc_lane *lane, struct chassis_error *err);
 /* Sends the opened attempts of one channel, and asks for their answers. The calls may be over when
  * it returns. */
 void rpc_lanes_send(struct rpc_lane *const *lanes, size_t n);
+
+/* Starts the timer of the next attempt. False: there is to be none. */
+bool rpc_lane_schedule_retry(struct rpc_lane *lane, const struct rpc_result *result);
+/* Leaves a call that has never run to the window of its fan-out, which sends it again.
+ * False: it has no window, or no time. */
+bool rpc_unary_return_to_window(struct rpc_unary *u, uint64_t delay_ms);
+/* Forbids further attempts once the call has lost two connections. */
+void rpc_lane_count_lost_connection(struct rpc_lane *lane, const struct rpc_result *result);
 
 #endif

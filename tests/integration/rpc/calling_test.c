@@ -12,6 +12,8 @@
 
 typedef Google__Protobuf__StringValue Text;
 
+enum { HELD_MAX = 64 };
+
 /* A server whose one handler does what the test has set. */
 struct node {
     struct chassis_pool *pool;
@@ -22,10 +24,13 @@ struct node {
     struct chassis_client *next;
     atomic_int code;
     const char *pushback;
+    atomic_bool leaves; /* it says that its failed calls have not run */
     atomic_uint calls, cancels, retried;
     char trace[33], tenant[32], state[32]; /* these and the next two: of the latest `note` */
     uint64_t left_ms;
     enum chassis_priority priority;
+    struct chassis_call *_Atomic held[HELD_MAX];
+    atomic_uint n_held;
 };
 static struct node nodes[5], *const a = nodes, *const b = nodes + 1;
 static struct chassis_client *client;
@@ -60,7 +65,7 @@ static void answer(struct node *node, struct chassis_call *call)
         chassis_call_reply(call, &empty);
         return;
     }
-    if (node->code == CHASSIS_RESOURCE_EXHAUSTED) {
+    if (node->code == CHASSIS_RESOURCE_EXHAUSTED || node->leaves) {
         chassis_call_set_trailer(call, "draft-not-run", V("1"));
     }
     if (node->pushback != NULL) {
@@ -377,6 +382,71 @@ static void a_refused_retry_does_not_hide_an_attempt_that_ran(void **state)
     assert_false(r.not_run);
 }
 
+/* ---- the budget ---- */
+
+static void hold(struct node *node, struct chassis_call *call)
+{
+    node->held[node->n_held++] = call;
+}
+
+static void answer_held_calls(struct node *node)
+{
+    for (unsigned i = 0; i < node->n_held; i++) {
+        test_wait_until(node->held[i] != NULL);
+        answer(node, node->held[i]);
+    }
+}
+
+/* The budget has about 11 retries, and the instance that leaves has at least 32 calls. */
+static void calls_that_a_leaving_instance_refuses_need_no_budget(void **state)
+{
+    static struct result results[HELD_MAX];
+    client = CLIENT(a, 2, .retries_percent = 1);
+    test_wait_until(CALL(&post, 0) == 0 && a->calls != 0 && b->calls != 0); /* both offer bundles */
+    a->act = b->act = hold;
+    for (unsigned i = 0; i < HELD_MAX; i++) {
+        start(&post, (struct chassis_call_options){0}, &results[i]);
+        test_wait_until(a->n_held + b->n_held == i + 1);
+    }
+    struct node *goes = a->n_held > b->n_held ? a : b, *stays = goes == a ? b : a;
+    stays->act = answer;
+    answer_held_calls(stays);
+    goes->code = CHASSIS_SHUTTING_DOWN;
+    goes->leaves = true;
+    answer_held_calls(goes);
+    unsigned n_failed = 0;
+    for (unsigned i = 0; i < HELD_MAX; i++) {
+        n_failed += result_wait(&results[i]) != 0;
+    }
+    assert_int_equal(n_failed, 0);
+    assert_int_equal(stays->retried, goes->n_held);
+}
+
+/* Only the budget can end these calls in time. */
+static void refusals_need_the_budget_in_overload_or_when_all_instances_leave(void **state)
+{
+    static const int codes[] = {CHASSIS_RESOURCE_EXHAUSTED, CHASSIS_UNAVAILABLE};
+    a->pushback = b->pushback = "0";
+    a->leaves = b->leaves = true;
+    for (unsigned i = 0; i < TEST_COUNT(codes); i++) {
+        chassis_client_free(client);
+        client = CLIENT(a, 2, .attempts_max = UINT32_MAX / 2);
+        long before = metric("failed_fast_total", a, 2, "why=\"budget\"");
+        a->code = b->code = codes[i];
+        assert_int_equal(CALL(&post, 0), codes[i]);
+        assert_int_equal(metric("failed_fast_total", a, 2, "why=\"budget\""), before + 1);
+    }
+}
+
+static void a_client_without_retries_makes_no_free_one(void **state)
+{
+    client = CLIENT(a, 2, .retries_percent = -1);
+    a->code = b->code = CHASSIS_SHUTTING_DOWN;
+    a->leaves = b->leaves = true;
+    assert_int_equal(CALL(&post, 0), CHASSIS_UNAVAILABLE);
+    assert_int_equal(a->calls + b->calls, 1);
+}
+
 /* ---- hedging ---- */
 
 static void hang_at_first(struct node *node, struct chassis_call *call)
@@ -574,6 +644,9 @@ int main(void)
         TEST(the_server_says_when_to_retry),
         TEST(a_refused_call_tries_one_other_instance_and_then_fewer_are_sent),
         TEST(a_refused_retry_does_not_hide_an_attempt_that_ran),
+        TEST(calls_that_a_leaving_instance_refuses_need_no_budget),
+        TEST(refusals_need_the_budget_in_overload_or_when_all_instances_leave),
+        TEST(a_client_without_retries_makes_no_free_one),
         TEST(a_hedged_call_is_answered_once),
         TEST(both_attempts_end_with_the_call),
         TEST(a_failed_hedge_leaves_the_first_attempt_running),
