@@ -313,8 +313,10 @@ int main(int argc, char **argv)
     flags_parse(flags, argc, argv);
     run.kind = kind != NULL ? find_kind(kind) : NULL;
     h2.n_addresses = address != NULL ? split(address, addresses, 16) : 0;
-    if (run.kind == NULL || h2.n_addresses == 0 || run.payload < 16 || run.payload > 4000) {
-        fprintf(stderr, "usage: h2_load --kind KIND --address HOST:PORT … (payload 16…4000)\n");
+    if (run.kind == NULL || h2.n_addresses == 0 || run.payload < 16 ||
+        run.payload > H2_PAYLOAD_MAX) {
+        fprintf(stderr, "usage: h2_load --kind KIND --address HOST:PORT … (payload 16…%d)\n",
+                H2_PAYLOAD_MAX);
         return 2;
     }
     h2.connections = run.connections;

@@ -10,6 +10,8 @@
 
 #include "bench/lib/bench.h"
 
+enum { H2_PAYLOAD_MAX = 4000 }; /* an answer with so many bytes of value can still be checked */
+
 struct h2_client;
 struct h2_connection;
 
@@ -22,7 +24,7 @@ struct h2_request {
     size_t body_len, body_sent;
     uint64_t messages; /* complete gRPC messages received */
     uint64_t message_bytes;
-    uint8_t first[2048]; /* start of the first message */
+    uint8_t first[H2_PAYLOAD_MAX + 1024]; /* start of the first message */
     size_t first_len;
     uint8_t prefix[5]; /* of the message being received */
     size_t prefix_len, left;
