@@ -17,7 +17,7 @@ struct waiter {
     void *response;
     int code;
     struct chassis_error *err;
-    const struct rpc_unary *unary;
+    struct rpc_unary *unary;
     bool after_failure; /* of an earlier call of its fan-out */
 };
 
@@ -61,6 +61,7 @@ static void sync_done(const struct chassis_reply *reply, void *data)
                           reply->text[0] != '\0' ? reply->text : chassis_status_text(code));
     } else {
         code = decode_response(w, reply);
+        rpc_outgoing_report(&w->unary->out, code);
     }
     w->code = code;
 }

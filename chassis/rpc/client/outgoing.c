@@ -5,6 +5,7 @@
 #include "os/os.h"
 #include "rpc/call_impl.h"
 #include "rpc/exceptions.h"
+#include "trace/describe.h"
 
 /* ---- inheritance ---- */
 
@@ -140,10 +141,25 @@ int rpc_outgoing_begin(struct chassis_outgoing *out, const struct chassis_call_o
     return rc != 0 ? rc : rpc_outgoing_headers(out, &o, from, err);
 }
 
+void rpc_outgoing_report(struct chassis_outgoing *out, int code)
+{
+    while (out->intercepted != 0) {
+        const struct chassis_client_interceptor *i =
+            &out->op->client->interceptors[--out->intercepted];
+        if (i->end != NULL) {
+            i->end(out, code, out->duration_ns, i->data);
+        }
+    }
+    chassis_span_set_number(out->span, "rpc.grpc.status_code", chassis_status_to_grpc(code));
+    if (out->span != NULL) {
+        trace_span_end(out->span, code, out->started_ns + out->duration_ns, NULL, NULL);
+    }
+}
+
 void rpc_outgoing_end(struct chassis_outgoing *out, int code, struct chassis_view details)
 {
     const struct chassis_client *client = out->op->client;
-    uint64_t duration_ns = chassis_os_monotonic_ns() - out->started_ns;
+    out->duration_ns = chassis_os_monotonic_ns() - out->started_ns;
     struct rpc_method *m = out->method;
     if (m != NULL) {
         struct chassis_histogram *seconds = atomic_load_explicit(&m->seconds, memory_order_acquire);
@@ -151,16 +167,11 @@ void rpc_outgoing_end(struct chassis_outgoing *out, int code, struct chassis_vie
             seconds = rpc_target_seconds(client->metrics, m->path);
             atomic_store_explicit(&m->seconds, seconds, memory_order_release);
         }
-        chassis_histogram_observe(seconds, (double)duration_ns / 1e9);
+        chassis_histogram_observe(seconds, (double)out->duration_ns / 1e9);
     }
-    while (out->intercepted != 0) {
-        const struct chassis_client_interceptor *i = &client->interceptors[--out->intercepted];
-        if (i->end != NULL) {
-            i->end(out, code, duration_ns, i->data);
-        }
+    if (code != 0 || out->form != RPC_BLOCKING) {
+        rpc_outgoing_report(out, code);
     }
-    chassis_span_set_number(out->span, "rpc.grpc.status_code", chassis_status_to_grpc(code));
-    chassis_span_end(out->span, code);
     out->child.callee = rpc_target_name(client->metrics);
     rpc_child_end(&out->child, code, details);
 }

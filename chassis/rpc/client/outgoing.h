@@ -4,10 +4,11 @@
  *     rpc_attempt_begin   after its endpoint was chosen, before its headers leave
  *     rpc_attempt_end     the balancer learns
  *     …                   retries; a hedge runs beside another attempt, and may end after the call
- *   rpc_outgoing_end      metrics, interceptors, the parent learns; the callback follows
+ *   rpc_outgoing_end      metrics, the parent learns; the callback follows
+ *   rpc_outgoing_report   interceptors and the span get the status
  *
  * Threads: without the client's lock. Beginnings are on the caller's thread or the queue's, ends on
- * the queue's or the client's executor.
+ * the queue's or the client's executor. A blocking call that has an answer is reported by its caller.
  */
 #ifndef CHASSIS_RPC_OUTGOING_H
 #define CHASSIS_RPC_OUTGOING_H
@@ -30,6 +31,7 @@ struct chassis_outgoing {
     enum rpc_form form;
 
     uint64_t started_ns, deadline_ns; /* UINT64_MAX = none */
+    uint64_t duration_ns;             /* once it has ended */
     enum chassis_priority priority;
     struct chassis_trace trace;
     struct chassis_span *span; /* NULL outside a trace */
@@ -51,7 +53,10 @@ struct rpc_attempt {
 /* `options` may be NULL. rpc_outgoing_end and rpc_outgoing_fini follow also after a failure. */
 int rpc_outgoing_begin(struct chassis_outgoing *out, const struct chassis_call_options *options,
                        struct chassis_error *err);
+/* Also reports the call, unless it is a blocking one with `code` 0: its answer may yet be unreadable. */
 void rpc_outgoing_end(struct chassis_outgoing *out, int code, struct chassis_view details);
+/* For such a call, once its answer is decoded. */
+void rpc_outgoing_report(struct chassis_outgoing *out, int code);
 void rpc_outgoing_fini(struct chassis_outgoing *out);
 
 /* `headers`: those that the attempt is about to send. */

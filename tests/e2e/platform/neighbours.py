@@ -133,6 +133,11 @@ def an_answer_that_cannot_be_taken_is_explained(running):
     code, _ = status_of(lambda: c.speak(f"call {python.address} garbage"))
     check(code == "INTERNAL", f"an unreadable answer is not the user's mistake: {code}")
     wait_for("the record", lambda: f"response of '/{ECHO}/Speak'" in service.output(), 60)
+    listed = processes.http(service.url("/draft.process.v1.ProcessService/Spans"), b"{}",
+                            {"content-type": "application/json"})[2]
+    sent = [s for s in json.loads(listed)["spans"] if s["name"].startswith("Sent.")]
+    check([s.get("status", {}).get("code") for s in sent] == ["STATUS_CODE_ERROR"],
+          f"the span of the call has failed: {sent}")
     fails(c, f"call {python.address} large", "raise service.limits.message")
     generous = running.service("traced_service", ["--service.limits.message=8MiB"])
     check(Client(generous.address).speak(f"call {python.address} large") == "", "that key lets it through")

@@ -4,6 +4,7 @@
 
 #include <google/protobuf/wrappers.pb-c.h>
 
+#include <chassis/fanout.h>
 #include <chassis/metrics.h>
 
 #include "rpc/context.h"
@@ -609,6 +610,26 @@ static void an_unreadable_answer_is_not_the_callers_mistake(void **state)
     assert_string_equal(err.text, r.text);
 }
 
+static void interceptors_learn_of_an_unreadable_answer_in_every_form(void **state)
+{
+    const struct chassis_client_interceptor one = {"0", NULL, end, "0"};
+    struct chassis_fanout fanout = {0};
+    client = CLIENT(a, 1, .interceptors = &one, .n_interceptors = 1);
+    assert_ok(chassis_client_call_sync(client, &put, &empty, NULL, test_arena(), NULL, NULL));
+    expect_seen("-0:0 ");
+    a->act = answer_with_broken_text;
+    assert_int_equal(CALL(&put, 0), CHASSIS_INTERNAL);
+    expect_seen("-0:13 ");
+    assert_int_equal(chassis_client_call_sync(client, &put, &empty, NULL, test_arena(), NULL, NULL),
+                     CHASSIS_INTERNAL);
+    expect_seen("-0:13 ");
+    for (int i = 0; i < 2; i++) {
+        chassis_fanout_add(&fanout, &put, client, &empty, NULL, test_arena(), NULL, NULL);
+    }
+    assert_int_equal(chassis_fanout_run(&fanout, NULL), CHASSIS_INTERNAL);
+    expect_seen("-0:13 -0:13 ");
+}
+
 static bool was_relayed;
 
 static void note_relayed(const struct chassis_reply *reply, void *data)
@@ -654,6 +675,7 @@ int main(void)
         TEST(only_methods_without_side_effects_are_hedged),
         TEST(interceptors_surround_a_call_once),
         TEST(an_unreadable_answer_is_not_the_callers_mistake),
+        TEST(interceptors_learn_of_an_unreadable_answer_in_every_form),
         TEST(an_unreadable_answer_is_not_held_against_who_passes_it_on),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,11 +11,13 @@ enum { HOUR_MS = 3600 * 1000 };
 
 static struct chassis_client *client;
 static struct result r;
-static _Thread_local unsigned ended_here; /* calls whose end this thread has run */
+static _Thread_local unsigned
+    read_here; /* messages that this thread has taken from the transport */
 
-static void on_end(struct chassis_outgoing *call, int code, uint64_t duration_ns, void *data)
+static bool count_message(struct rpc_transport_call *call, struct chassis_view *ret_message)
 {
-    ended_here++;
+    read_here++;
+    return rpc_grpc_transport.message(call, ret_message);
 }
 
 static void set_pause(uint64_t ms)
@@ -46,9 +48,9 @@ static int call(const char *name, const char *text, const struct chassis_call_op
 
 static bool reads_its_own_answer(void)
 {
-    unsigned before = ended_here;
+    unsigned before = read_here;
     assert_ok(call("Echo", "mine", NULL));
-    return ended_here != before;
+    return read_here != before;
 }
 
 static void borrow(void)
@@ -58,10 +60,8 @@ static void borrow(void)
 
 static int set_up(void **state)
 {
-    const struct chassis_client_interceptor interceptor = {.end = on_end};
     RIG_START(&rig);
-    client =
-        RIG_CLIENT(&rig, .timeout_ms = HOUR_MS, .interceptors = &interceptor, .n_interceptors = 1);
+    client = RIG_CLIENT(&rig, .timeout_ms = HOUR_MS);
     set_pause(HOUR_MS);
     return 0;
 }
@@ -84,9 +84,9 @@ static void park_stream(void)
 static void calls_with_a_callback_and_streams_recall_the_queue(void **state)
 {
     borrow();
-    unsigned before = ended_here;
+    unsigned before = read_here;
     assert_ok(probe(client, "Echo", "x", NULL, &r));
-    assert_int_equal(ended_here, before);
+    assert_int_equal(read_here, before);
 
     borrow();
     struct chassis_client_stream *s = probe_open(client, "Chat", NULL, &r);
@@ -120,9 +120,9 @@ static void a_caller_leaves_the_tags_of_others_to_the_thread(void **state)
     borrow();
     probe_release();
     while (!r.done) {
-        unsigned before = ended_here;
+        unsigned before = read_here;
         assert_ok(call("Echo", "x", NULL));
-        assert_true(ended_here - before <= 1);
+        assert_true(read_here - before <= 1);
     }
     assert_ok(result_wait(&r));
     assert_string_equal(r.first, "released");
@@ -235,6 +235,10 @@ static void a_fan_out_of_any_size_gets_its_answers(void **state)
 
 int main(void)
 {
+    static struct rpc_client_transport counting;
+    counting = rpc_grpc_transport;
+    counting.message = count_message;
+    rpc_client_transport = &counting;
     const struct CMUnitTest tests[] = {
         LENDING(calls_with_a_callback_and_streams_recall_the_queue),
         LENDING(a_message_that_comes_after_the_series_is_read),
