@@ -465,17 +465,21 @@ def each_family_of_devices_raises_its_alarms(running):
     board.run_job("warm", next(r for r in board.rest.rows("warm") if r["device"] == "zigbee2mqtt/warm"))
     for *_, will, topic in families:
         board.lose_device(topic.replace("NAME", "lost"), will)
-    becomes(lambda: board.devices("lost"), sorted(f[4].replace("NAME", "lost") for f in families),
-            "last wills")
+    payload, availability = re.search(r"`(\S+)` on `(\S+/availability)`", text).groups()
+    board.publish(availability.replace("NAME", "lost"), payload, "-r")
+    board.publish(availability.replace("NAME", "old"), "offline", "-r")
+    lost = [topic.replace("NAME", "lost") for topic in (availability, *(f[4] for f in families))]
+    becomes(lambda: board.devices("lost"), sorted([*lost, availability.replace("NAME", "old")]),
+            "last wills, and the availability of both versions of Zigbee2MQTT")
 
     board.publish("zigbee2mqtt/dead", '{"temperature":-9}', "-r")
-    for name in ("door", "dying"):
+    for name in ("door", "dying", "thawing"):
         board.publish(f"zigbee2mqtt/{name}", '{"temperature":-9}')
     before = board.flush()
     board.catalyst.stop()
     board.publish("zigbee2mqtt/door", '{"temperature":-8}')
     board.publish("zigbee2mqtt/door", '{"temperature":-18,"measured":0}')
-    for name in ("dying", "new"):
+    for name in ("dying", "new", "failed", "thawing"):
         board.publish(f"zigbee2mqtt/{name}", '{"temperature":-8}')
     outlast(WARM)
     config = Path(board.catalyst.flags[-1].removeprefix("--config="))
@@ -489,8 +493,11 @@ def each_family_of_devices_raises_its_alarms(running):
     door = after["zigbee2mqtt/door"]
     check(door["reading"] == -18 and door["measured"] == before["zigbee2mqtt/door"]["measured"],
           f"one that has waited has a value, but no time: {door}")
-    waited = {"zigbee2mqtt/dying", "zigbee2mqtt/new"}
+    waited = {"zigbee2mqtt/dying", "zigbee2mqtt/new", "zigbee2mqtt/failed"}
     check(not waited & set(board.devices("warm")), "so it raises no warm")
+    board.publish("zigbee2mqtt/thawing", '{"temperature":-7}')
+    becomes(lambda: [row["since"] for row in board.rest.rows("warm") if row["device"].endswith("thawing")],
+            [before["zigbee2mqtt/thawing"]["received"]], "a spell that outlasts the outage keeps its start")
 
     board.catalyst.server.freeze()
     board.publish("zigbee2mqtt/door", '{"temperature":-17}')
