@@ -274,7 +274,7 @@ bool rpc_unary_open_attempt(struct rpc_unary *u, const struct rpc_batch *batch)
                              &lane->attempt.choice, &u->error);
     }
     if (rc == 0) {
-        rc = rpc_lane_check_room(lane, &u->error);
+        rc = rpc_lane_find_room(lane, &u->error);
     }
     if (rc == 0) {
         u->attempt_ns = now_ns;

@@ -107,8 +107,9 @@ void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(s
 bool rpc_lane_follow_batch(struct rpc_lane *own, const struct rpc_batch *batch, uint64_t now_ns);
 /* Counts the memory of an attempt that its caller leaves in a full connection, or ends that count. */
 void rpc_lane_count_stuck(struct rpc_lane *lane, bool is_stuck);
-/* Gives the chosen endpoint up if too much is stuck there. Under the client's lock. */
-int rpc_lane_check_room(struct rpc_lane *lane, struct chassis_error *err);
+/* Replaces the chosen endpoint if too much is stuck there. Fails, and leaves the lane without one, if
+ * no other has room. Under the client's lock. */
+int rpc_lane_find_room(struct rpc_lane *lane, struct chassis_error *err);
 /* Sends the opened attempts of one channel, and asks for their answers. The calls may be over when
  * it returns. */
 void rpc_lanes_send(struct rpc_lane *const *lanes, size_t n);

@@ -50,20 +50,34 @@ void rpc_lane_count_stuck(struct rpc_lane *lane, bool is_stuck)
     }
 }
 
-int rpc_lane_check_room(struct rpc_lane *lane, struct chassis_error *err)
+/* False if no other is in use. The full one goes out of use, at the latest the second time. */
+static bool choose_other_endpoint(struct rpc_lane *lane, struct chassis_error *err)
 {
+    struct chassis_client *client = lane->op.client;
     struct rpc_choice *choice = &lane->attempt.choice;
-    struct rpc_endpoint *endpoint = choice->endpoint;
-    if (endpoint->stuck_bytes < STUCK_BYTES_MAX) {
-        return 0;
-    }
-    chassis_error_set(err, CHASSIS_UNAVAILABLE, "the connection to %s takes no more requests",
-                      endpoint->address);
-    rpc_balancer_learn(&lane->op.client->balancer, choice, RPC_UNREACHABLE,
-                       chassis_os_monotonic_ns());
+    struct rpc_endpoint *full = choice->endpoint;
+    uint64_t now_ns = choice->at_ns;
+    rpc_balancer_learn(&client->balancer, choice, RPC_UNREACHABLE, now_ns);
     choice->endpoint = NULL;
-    rpc_endpoint_unref(endpoint);
-    return CHASSIS_UNAVAILABLE;
+    bool has_other = rpc_balancer_has_other(&client->balancer, full, now_ns);
+    if (has_other) {
+        rpc_client_pick(client, rpc_client_way(client), full, now_ns, choice, NULL);
+    } else {
+        chassis_error_set(err, CHASSIS_UNAVAILABLE, "the connection to %s takes no more requests",
+                          full->address);
+    }
+    rpc_endpoint_unref(full);
+    return has_other;
+}
+
+int rpc_lane_find_room(struct rpc_lane *lane, struct chassis_error *err)
+{
+    while (lane->attempt.choice.endpoint->stuck_bytes >= STUCK_BYTES_MAX) {
+        if (!choose_other_endpoint(lane, err)) {
+            return CHASSIS_UNAVAILABLE;
+        }
+    }
+    return 0;
 }
 
 static void part_over(struct rpc_lane *lane)

@@ -111,6 +111,37 @@ static void attempts_do_not_pile_up_in_a_full_connection(void **state)
     rig_stop(&rig);
 }
 
+static void set_stuck_bytes(struct chassis_client *client, size_t endpoint, size_t bytes)
+{
+    pthread_mutex_lock(&client->lock);
+    client->balancer.endpoints[endpoint]->stuck_bytes = bytes;
+    pthread_mutex_unlock(&client->lock);
+}
+
+static void calls_avoid_full_connections_while_another_has_room(void **state)
+{
+    enum { INSTANCES = 3, FULL_BYTES = 1 << 30 };
+    struct rig rigs[INSTANCES];
+    struct result r;
+    for (int i = 0; i < INSTANCES; i++) {
+        RIG_START(&rigs[i]);
+    }
+    const char *target = test_printf("%s,%s,%s", rigs[0].address, rigs[1].address, rigs[2].address);
+    struct chassis_client *client = RIG_CLIENT(NULL, .target = target, .timeout_ms = 60000);
+    set_stuck_bytes(client, 0, FULL_BYTES);
+    set_stuck_bytes(client, 1, FULL_BYTES);
+    for (int i = 0; i < 10; i++) {
+        assert_ok(probe(client, "Echo", "", NULL, &r));
+    }
+    set_stuck_bytes(client, 2, FULL_BYTES);
+    assert_int_equal(probe(client, "Echo", "", NULL, &r), CHASSIS_UNAVAILABLE);
+    assert_non_null(strstr(r.text, "takes no more requests"));
+    chassis_client_free(client);
+    for (int i = 0; i < INSTANCES; i++) {
+        rig_stop(&rigs[i]);
+    }
+}
+
 static void streams_do_not_wait_for_a_full_connection(void **state)
 {
     enum { STREAMS = 256, BYTES = 64 << 10 };
@@ -149,6 +180,7 @@ int main(void)
         cmocka_unit_test(an_idle_stream_notices_a_silent_break),
         cmocka_unit_test(callers_do_not_wait_for_a_full_connection),
         cmocka_unit_test(attempts_do_not_pile_up_in_a_full_connection),
+        cmocka_unit_test(calls_avoid_full_connections_while_another_has_room),
         cmocka_unit_test(streams_do_not_wait_for_a_full_connection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
