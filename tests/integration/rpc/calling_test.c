@@ -390,11 +390,23 @@ static void hold(struct node *node, struct chassis_call *call)
     node->held[node->n_held++] = call;
 }
 
-static void answer_held_calls(struct node *node)
+static unsigned count_ended(const struct result *results)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < HELD_MAX; i++) {
+        n += results[i].done;
+    }
+    return n;
+}
+
+/* One at a time, so that the retries overload no node on a slow machine. */
+static void answer_held_calls(struct node *node, const struct result *results)
 {
     for (unsigned i = 0; i < node->n_held; i++) {
+        unsigned before = count_ended(results);
         test_wait_until(node->held[i] != NULL);
         answer(node, node->held[i]);
+        test_wait_until(count_ended(results) > before);
     }
 }
 
@@ -411,10 +423,10 @@ static void calls_that_a_leaving_instance_refuses_need_no_budget(void **state)
     }
     struct node *goes = a->n_held > b->n_held ? a : b, *stays = goes == a ? b : a;
     stays->act = answer;
-    answer_held_calls(stays);
+    answer_held_calls(stays, results);
     goes->code = CHASSIS_SHUTTING_DOWN;
     goes->leaves = true;
-    answer_held_calls(goes);
+    answer_held_calls(goes, results);
     unsigned n_failed = 0;
     for (unsigned i = 0; i < HELD_MAX; i++) {
         n_failed += result_wait(&results[i]) != 0;
