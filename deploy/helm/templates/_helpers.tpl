@@ -59,6 +59,16 @@ the upgrade of an installation that has them. */}}
 {{- toJson $warnings -}}
 {{- end }}
 
+{{/* Helm removes a key without a value together with all its defaults. Each template begins with this,
+because their order is not defined. */}}
+{{- define "draft.checkSections" -}}
+{{- range $name := list "image" "secrets" "defaults" "blueprint" "catalyst" "draco" "drasi" "fuse" "console" -}}
+{{- if not (kindIs "map" (get $.Values $name)) -}}
+{{- fail (printf "%s has no value, which removes its defaults: delete the line \"%s:\", or put keys below it" $name $name) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{/* Takes (list KEY VALUE). Kubernetes would refuse the value too, but name only a regular expression. */}}
 {{- define "draft.checkQuantity" -}}
 {{- $value := last . | toString | trim -}}

@@ -1,3 +1,4 @@
+{{- include "draft.checkSections" . }}
 {{- if not (dig "enabled" true .Values.blueprint) }}
 {{- fail "Blueprint cannot be switched off, because every other service needs it: remove blueprint.enabled" }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- include "draft.checkSections" . }}
 {{- if .Values.console.enabled }}
 {{- $service := dict "root" $ "name" "console" }}
 # One pod, because an invitation works only at the console that made it.

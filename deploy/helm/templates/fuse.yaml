@@ -1,3 +1,4 @@
+{{- include "draft.checkSections" . }}
 {{- if .Values.fuse.enabled }}
 {{- $service := dict "root" $ "name" "fuse" }}
 # It keeps no data. But callers verify the name that it registers, and only a StatefulSet gives names.
