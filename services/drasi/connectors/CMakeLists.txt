@@ -7,7 +7,8 @@ target_link_libraries(drasi_envelope PRIVATE draft_options PUBLIC drasi_language
 
 add_library(drasi_connectors STATIC catalyst.c connector.c connectors.c dead.c kinds.c plugin.c secret_hosts.c
     sources/blueprint.c sources/catalyst.c sources/debezium.c sources/feed.c sources/message.c
-    sources/backlog.c sources/event.c sources/outages.c sources/payload.c
+    sources/backlog.c sources/event.c sources/feed_omissions.c sources/lacks.c
+    sources/outages.c sources/payload.c
     sources/query.c sources/sites.c sources/watermark.c
     reactions/catalyst.c reactions/deliver.c reactions/draco.c reactions/grpc.c reactions/log.c)
 target_link_libraries(drasi_connectors PRIVATE draft_options

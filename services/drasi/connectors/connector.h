@@ -36,8 +36,9 @@ struct drs_connector {
     /* Monotonic: the leader's last step, and its last one behind a standstill of the process. */
     _Atomic uint64_t stepped_ms, resumed_ms;
     int wake_fd;
-    unsigned failures; /* since it last got on */
-    uint64_t lease_ms; /* until then no other node leads */
+    unsigned failures;             /* since it last got on */
+    _Atomic uint64_t warned_label; /* a hash of the label that the warning is about, or 0 */
+    uint64_t lease_ms;             /* until then no other node leads */
 
     pthread_mutex_t mutex; /* guards the next three lines */
     struct drs_connector_status report;
@@ -92,6 +93,10 @@ void drs_connector_report_start(struct drs_connector *c);
 void drs_connector_advise(struct drs_connector *c, const char *lines);
 /* The warning stays until the next one. */
 void drs_connector_warn(struct drs_connector *c, const char *format, ...) CHASSIS_PRINTF(2, 3);
+/* The same, but drs_connector_end_warning with that label ends it too. */
+void drs_connector_warn_of_label(struct drs_connector *c, struct chassis_view label,
+                                 const char *format, ...) CHASSIS_PRINTF(3, 4);
+void drs_connector_end_warning(struct drs_connector *c, struct chassis_view label);
 /* Replaces the warning of changes that were dropped unread; "" ends it. No other warning hides it. */
 void drs_connector_report_gap(struct drs_connector *c, const char *text);
 

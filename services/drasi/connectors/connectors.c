@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/backoff.h"
+#include "base/hash.h"
 #include "base/hex.h"
 #include "base/utf8.h"
 #include "drasi/connectors/connector.h"
@@ -93,14 +94,37 @@ void drs_connector_report_gap(struct drs_connector *c, const char *text)
     set_warning(c, c->report.gap, text);
 }
 
-void drs_connector_warn(struct drs_connector *c, const char *format, ...)
+static void CHASSIS_PRINTF(3, 0)
+    print_warning(struct drs_connector *c, uint64_t label, const char *format, va_list args)
 {
     char text[CHASSIS_ERROR_TEXT_MAX];
+    vsnprintf(text, sizeof text, format, args);
+    c->warned_label = label;
+    set_warning(c, c->report.warning, text);
+}
+
+void drs_connector_warn(struct drs_connector *c, const char *format, ...)
+{
     va_list args;
     va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
+    print_warning(c, 0, format, args);
     va_end(args);
-    set_warning(c, c->report.warning, text);
+}
+
+void drs_connector_warn_of_label(struct drs_connector *c, struct chassis_view label,
+                                 const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    print_warning(c, chassis_fnv1a(label.data, label.len), format, args);
+    va_end(args);
+}
+
+void drs_connector_end_warning(struct drs_connector *c, struct chassis_view label)
+{
+    if (c->warned_label == chassis_fnv1a(label.data, label.len)) {
+        set_warning(c, c->report.warning, "");
+    }
 }
 
 static int attempt(struct drs_connector *c, struct chassis_error *err)

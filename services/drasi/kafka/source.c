@@ -36,6 +36,7 @@ struct source {
     int64_t begins[KAFKA_PARTITIONS_MAX], ends[KAFKA_PARTITIONS_MAX], reached[KAFKA_PARTITIONS_MAX];
     int64_t asked[KAFKA_PARTITIONS_MAX];    /* the ends, when a watermark was asked for */
     int64_t times_ms[KAFKA_PARTITIONS_MAX]; /* of the last message, or 0 */
+    bool from_start[KAFKA_PARTITIONS_MAX];  /* this run has begun at offset 0 */
     bool extended;                          /* `asked` includes open transactions */
     bool has_loaded; /* this run began with a load, and has missed no deletion since */
     bool whole;      /* no message had expired at the start, so a load loses no row */
@@ -162,6 +163,7 @@ static int start(struct source *s, struct chassis_error *err)
     s->whole = true;
     for (size_t i = 0; i < s->client.n_partitions; i++) {
         s->whole = s->whole && s->begins[i] == 0;
+        s->from_start[i] = get(&s->feed.state, i, NEXT) == 0;
         s->reached[i] = MAX((int64_t)get(&s->feed.state, i, NEXT) - 1, s->begins[i]);
         s->n_behind += s->reached[i] < s->ends[i];
     }
@@ -223,6 +225,9 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
     if (wanted) {
         drs_watermark_check_time(&s->watermark, &change);
     }
+    s->debezium.lacks.has_history = wanted && change.op != DRS_INSERT &&
+                                    s->from_start[m->partition] &&
+                                    kafka_tombstones_ms(&s->client, m->topic) == INT64_MAX;
     s->feed.read = (struct drs_feed_offset){(uint64_t)m->offset, get(slots, m->partition, NAME)};
     int rc = wanted
                  ? drs_debezium_add(&s->debezium, change, m->topic->n_partitions == 1, &arena, err)

@@ -168,6 +168,11 @@ static bool apply_write(struct drs_machine *m, uint64_t source, const struct drs
 {
     struct drs_source_progress *progress = m->progress;
     struct drs_graph *g = &m->graph;
+    if (write->truncate.len != 0 && write->replace && m->change->version >= DRS_ENGINE_READINGS) {
+        drs_omissions_remove(&progress->omissions, write->truncate, &m->change->arena);
+        progress->changes--; /* it is none of the source's */
+        return true;
+    }
     if (write->truncate.len != 0) {
         truncate_label(m, source, write->truncate, progress->held);
         return true;

@@ -29,7 +29,8 @@ RECORD_DEFINE(drs_apply, 1, "apply command", DRS_APPLY);
     FIELD(force, BOOL, 1, 0)
 RECORD_DEFINE(drs_delete, 2, "delete command", DRS_DELETE);
 
-/* One change, or the truncation of a table. */
+/* One change, or the truncation of a table. From version 8 on, `truncate` with `replace` removes no
+ * element: the table's rows are about to come again, so its omissions end. */
 #define DRS_WRITE(FIELD, RECORD, LIST, LOCAL)                                                      \
     FIELD(change, BYTES, 1, 0)               /* of drs_change_encode */                            \
     FIELD(truncate, TEXT, 1, DRS_WORD_MAX)   /* instead: the elements with this label go */        \

@@ -24,6 +24,28 @@ bool drs_omissions_add(struct record_list *list, struct drs_omission omission,
     return true;
 }
 
+bool drs_omissions_remove(struct record_list *list, struct chassis_view label,
+                          struct chassis_arena *arena)
+{
+    const struct drs_omission *old = list->items;
+    size_t n = 0;
+    while (n < list->n && !chassis_view_eq(old[n].label, label)) {
+        n++;
+    }
+    if (n == list->n) {
+        return false;
+    }
+    struct drs_omission *items = DRS_NEW(arena, struct drs_omission, list->n);
+    n = 0;
+    for (size_t i = 0; i < list->n; i++) {
+        if (!chassis_view_eq(old[i].label, label)) {
+            items[n++] = old[i];
+        }
+    }
+    *list = (struct record_list){items, n};
+    return true;
+}
+
 /* As drs_change_validate counts. */
 static size_t size_of(struct drs_value value)
 {

@@ -10,6 +10,9 @@
 /* Adds a copy to a list of drs_omission. False if the list says it already. */
 bool drs_omissions_add(struct record_list *list, struct drs_omission omission,
                        struct chassis_arena *arena);
+/* Replaces the list by one without the omissions of a label. False if it has none. */
+bool drs_omissions_remove(struct record_list *list, struct chassis_view label,
+                          struct chassis_arena *arena);
 /* If the node is too large, makes its largest value null and names it. Else false. */
 bool drs_omit_largest(struct drs_element *node, struct chassis_arena *arena,
                       struct drs_omission *ret_omission);

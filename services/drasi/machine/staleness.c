@@ -43,9 +43,10 @@ static const char *describe(const struct drs_plan *plan, bool piped, bool pushed
         return NULL;
     }
     if (o->property.len == 0) {
-        return chassis_arena_printf(
-            arena, "has left out elements of '%.*s' that it cannot read: see " DRS_DEAD_COMMAND,
-            CHASSIS_VIEW_ARG(o->label));
+        return chassis_arena_printf(arena,
+                                    "has left out elements of '%.*s' that it cannot read or never "
+                                    "got: see the status of the source, and " DRS_DEAD_COMMAND,
+                                    CHASSIS_VIEW_ARG(o->label));
     }
     if (!piped && !plan->reads.all_properties &&
         !drs_names_has(plan->reads.properties, o->property)) {
@@ -53,7 +54,7 @@ static const char *describe(const struct drs_plan *plan, bool piped, bool pushed
     }
     return chassis_arena_printf(
         arena,
-        "has left out values of '%.*s' in '%.*s', because they cannot be read "
+        "has left out values of '%.*s' in '%.*s', because they cannot be read, were not sent, "
         "or an element holds at most 64 KiB: the query sees null for them",
         CHASSIS_VIEW_ARG(o->property), CHASSIS_VIEW_ARG(o->label));
 }

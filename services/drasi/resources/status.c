@@ -5,6 +5,7 @@
 #include "base/utf8.h"
 #include "drasi/machine/delays.h"
 #include "drasi/resources/resources.h"
+#include "drasi/resources/status_debezium.h"
 
 enum { DAY_MS = 24 * 3600 * 1000, LOAD_MS = 30000 };
 
@@ -201,15 +202,18 @@ static int warn_of_delays(struct chassis_txn *txn, const struct drs_resource *qu
     return rc;
 }
 
-/* What the load of a table removes was deleted. What that of a stream removes may only be silent. */
-static void warn_of_removals(const struct drs_resource *source,
-                             const struct drs_source_progress *progress, int64_t now_ms,
-                             struct drs_warnings *warnings, struct chassis_arena *arena)
+static bool is_of_kind(struct drs_value body, const char *kind)
 {
-    struct drs_value body;
+    return drs_value_same(drs_value_get(body, "kind"), drs_text(chassis_view_str(kind)));
+}
+
+/* What the load of a table removes was deleted. What that of a stream removes may only be silent. */
+static void warn_of_removals(struct drs_value body, const struct drs_source_progress *progress,
+                             int64_t now_ms, struct drs_warnings *warnings,
+                             struct chassis_arena *arena)
+{
     if (progress->removed == 0 || now_ms - progress->snapshot_ms >= DAY_MS ||
-        drs_json_parse(source->spec.body, arena, &body, NULL) != 0 ||
-        !drs_value_same(drs_value_get(body, "kind"), drs_text(chassis_view_str("Catalyst")))) {
+        !is_of_kind(body, "Catalyst")) {
         return;
     }
     const char *text = chassis_arena_printf(arena,
@@ -220,6 +224,42 @@ static void warn_of_removals(const struct drs_resource *source,
     drs_warn(warnings, arena, chassis_view_str(text));
 }
 
+/* NULL if the source has lost nothing. A mirror drops an update whose row it does not have. For
+ * Debezium that is an omission too, which ends with a snapshot. */
+static char *describe_loss(struct drs_value body, const struct drs_source_progress *progress,
+                           struct chassis_arena *arena)
+{
+    if (is_of_kind(body, "Debezium")) {
+        return drs_debezium_describe_lacks(progress, arena);
+    }
+    if (progress->dropped == 0) {
+        return NULL;
+    }
+    return chassis_arena_printf(arena, "%" PRIu64 " changes were dropped: %s", progress->dropped,
+                                is_of_kind(body, "PostgreSQL")
+                                    ? "an update lacked large values of a row that was left out, "
+                                      "or middleware failed. Run dctl sources load"
+                                    : "an element grew beyond 64 KiB, or middleware failed");
+}
+
+static int review_source(struct chassis_txn *txn, const struct drs_resource *source,
+                         const struct drs_source_progress *progress, int64_t now_ms,
+                         struct drs_warnings *warnings, struct chassis_arena *arena,
+                         char **ret_loss, struct chassis_error *err)
+{
+    struct drs_value body;
+    if (drs_json_parse(source->spec.body, arena, &body, NULL) != 0) {
+        body = drs_null();
+    }
+    warn_of_removals(body, progress, now_ms, warnings, arena);
+    *ret_loss = describe_loss(body, progress, arena);
+    if (!is_of_kind(body, "Debezium") || !progress->loaded) {
+        return 0;
+    }
+    struct drs_value keys = drs_value_get(drs_value_get(body, "properties"), "keys");
+    return drs_debezium_check_keys(txn, source->number, keys, warnings, arena, err);
+}
+
 int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource, int64_t now_ms,
                     struct drs_warnings warnings, struct chassis_arena *arena,
                     DQ(Status) * *ret_status, struct chassis_error *err)
@@ -228,6 +268,7 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
     struct drs_explanation explanation = {0};
     struct drs_query_progress query = {0};
     struct drs_source_progress source = {0};
+    char *loss = NULL;
     int rc = 0;
     if (resource->spec.kind == DRS_KIND_QUERY) {
         rc = drs_read_query(txn, resource->number, &query, err);
@@ -236,8 +277,8 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
             rc = warn_of_delays(txn, resource, &query, now_ms, &warnings, arena, status, err);
         }
     } else if (resource->spec.kind == DRS_KIND_SOURCE) {
-        rc = drs_read_source(txn, resource->number, arena, &source, err);
-        warn_of_removals(resource, &source, now_ms, &warnings, arena);
+        CHASSIS_TRY(drs_read_source(txn, resource->number, arena, &source, err));
+        rc = review_source(txn, resource, &source, now_ms, &warnings, arena, &loss, err);
     } else {
         rc = read_behind(txn, resource, arena, status, err);
         warn_of_missed_jobs(txn, resource, &warnings, arena);
@@ -263,12 +304,9 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
         drs_warn(&warnings, arena,
                  chassis_view_str("its password is stored as plain text: name a secret instead"));
     }
-    if (source.dropped != 0) {
-        status->incident = chassis_arena_printf(
-            arena,
-            "%" PRIu64 " changes were dropped: an element grew beyond 64 KiB, or middleware failed",
-            source.dropped);
-        drs_warn(&warnings, arena, chassis_view_str(status->incident));
+    if (loss != NULL) {
+        status->incident = status->incident[0] != '\0' ? status->incident : loss;
+        drs_warn(&warnings, arena, chassis_view_str(loss));
     }
     status->state = chassis_arena_strdup(
         arena, resource->deleting ? "Deleting" : drs_state_text(resource->state));

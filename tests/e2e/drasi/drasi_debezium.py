@@ -2,6 +2,7 @@
 """The source Debezium, on a stream of Catalyst and on topics of Kafka. The events are written here as
 Debezium's manual has them. Kafka is the scripted broker; foreign_debezium.py has the real programs."""
 import base64
+import itertools
 import json
 import os
 import ssl
@@ -151,13 +152,13 @@ def envelopes_on_a_stream(running):
     says(rest, "sources", "shop", "values of 'v' in 'orders' that cannot be read")
     publish(event("c", {"id": "e", "v": 1, "text": UNAVAILABLE}))
     shows(rest, "so is one that is unavailable in a new row", c=None, d=None, e=1)
-    says(rest, "sources", "shop", "values of 'text' in 'orders' that cannot be read")
+    says(rest, "sources", "shop", "values of 'text' in 'orders' were not sent")
     says(rest, "continuousQueries", "text", "has left out")
     publish(event("d", before={"id": "e"}))
 
     bad = {"its 'op' is not": event("x", {"id": "d"}),
            "no element that has them": event("u", {"id": "f", "text": UNAVAILABLE}),
-           "lacks a column that 'keys' names": event("c", {"v": 1}),
+           "lacks the column 'id', which 'keys' names": event("c", {"v": 1}),
            "message: it is no env": {"id": 1, "v": 1}}
     publish(*bad.values(), event("c", {"id": "g", "v": 6}))
     shows(rest, "a dead change holds up no other", c=None, d=None, g=6)
@@ -376,6 +377,69 @@ def a_load_after_expiry_warns(running):
     becomes(lambda: "dropped" in warnings_of(rest), False, "ends the warning")
 
 
+def what_was_never_sent_is_reported(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
+    tables, clock = ["orders", "young", "filtered", "compacted"], itertools.count(1767225600000)
+
+    def change(op, key, table="orders", mark=None, **values):
+        row = {"id": key, "v": 1, "text": None, **values}
+        return event(op, *((None, row) if op == "d" else (row,)), table=table, snapshot=mark,
+                     ts_ms=next(clock))
+
+    def send(*events):
+        for one in events:
+            add(broker, {"id": (one["after"] or one["before"])["id"]}, one, f"dbo.{one['source']['table']}")
+
+    def follow(**more):
+        rest.source("shop", "Debezium", brokers=[broker.url], topics=[f"dbo.{t}" for t in tables],
+                    snapshots="whole", **more)
+
+    def snapshot_ends_it(v, keys="ab", **values):
+        says(rest, "continuousQueries", "q", "has left out")
+        marks = ["first", "last"][-len(keys):]
+        send(*(change("r", key, mark=mark, v=v, **values) for key, mark in zip(keys, marks)))
+        shows(rest, "a snapshot", **dict.fromkeys(keys, v))
+        becomes(lambda: (warnings_of(rest), rest.status("continuousQueries", "q")["warnings"]), ("", []),
+                "ends the warnings of source and query")
+    repeated = [change(op, "a", "young") for op in "cud"]
+    send(*repeated, *repeated[1:], change("r", "a", "filtered", "last"), change("u", "b", "filtered"),
+         change("u", "a", "compacted"), change("c", "a"), change("u", "a"))
+    broker.topics["dbo.compacted"].config = {"cleanup.policy": "compact"}
+    follow(keys={"orders": ["id"]})
+    rest.query("q", "MATCH (o:orders) WHERE o.text IS NULL RETURN o.id AS id, coalesce(o.more, o.v) AS v",
+               ["shop"])
+    send(change("u", "a", v=2, empty=None))
+    shows(rest, "repeated events, a filter, compaction, a new table and an empty column", a=2)
+    check(warnings_of(rest) == "", f"cause no warning: {warnings_of(rest)}")
+
+    send(change("d", "a"), change("d", "old"))
+    says(rest, "sources", "shop", "table 'orders' has had no snapshot")
+    says(rest, "continuousQueries", "q", "has left out elements of 'orders'")
+    check(rest.metric('drasi_omitted_total{source="shop"}') == 1, "the metric counts it")
+    rest.node.stop()
+    rest.node.start()
+    says(rest, "sources", "shop", "it may lack rows of 'orders'")
+    snapshot_ends_it(3, "a")
+    send(change("u", "a", more=4))
+    says(rest, "sources", "shop", "table 'orders' has the new column 'more'")
+    snapshot_ends_it(5)
+    send(change("u", "unknown", text=UNAVAILABLE))
+    says(rest, "sources", "shop", "no element that has them: let Debezium take a whole snapshot")
+    check("64 KiB" not in warnings_of(rest), "no other cause is named")
+    snapshot_ends_it(6)
+    send(change("d", "b"), change("c", "c", text=UNAVAILABLE))
+    says(rest, "sources", "shop", "REPLICA IDENTITY FULL")
+    snapshot_ends_it(7)
+
+    follow(keys={"ordres": ["id"]})
+    says(rest, "sources", "shop", "'keys' names the label 'ordres', which no row has")
+    check("lack" not in warnings_of(rest), "a load does not bring the other warnings back")
+    tables.append("added")
+    send(change("u", "a", "added"))
+    follow(keys={"ordres": ["id"]})
+    says(rest, "sources", "shop", "table 'added' has had no snapshot")
+
+
 def a_load_of_an_expired_stream_warns(running):
     broker, rest, publish = on_a_stream(running)
     publish(*snapshot("first", "true", "last", a=1, b=1, c=1))
@@ -467,5 +531,5 @@ def ten_times_the_events(running):
 
 main(envelopes_on_a_stream, a_snapshot_replaces_its_table, a_snapshot_may_be_partial, troubles_of_kafka,
      compaction_during_a_stop, a_load_after_expiry_warns, a_load_of_an_expired_stream_warns,
-     timers_wait_behind_an_open_transaction, a_clock_that_is_behind_is_reported,
-     *[ten_times_the_events] * ALL)
+     what_was_never_sent_is_reported, timers_wait_behind_an_open_transaction,
+     a_clock_that_is_behind_is_reported, *[ten_times_the_events] * ALL)

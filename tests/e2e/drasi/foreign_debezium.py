@@ -124,6 +124,7 @@ def a_killed_connect_goes_on(connect, shops):
     connect.start(*(shop.connector for shop in shops))
     for shop in shops:
         shop.agrees("", "and after its start")
+        shop.is_silent()
 
 
 def a_second_snapshot_replaces_the_rows(connect, shop):
@@ -133,6 +134,40 @@ def a_second_snapshot_replaces_the_rows(connect, shop):
     shop.agrees("", "a second snapshot, with four threads")
     shop.agrees("DELETE FROM orders WHERE id > 1000", "and changes after it")
     shop.is_silent()
+
+
+def an_added_table_lacks_its_rows(connect, shop):
+    shop.db.sql("CREATE TABLE added (id int PRIMARY KEY, v int); INSERT INTO added VALUES (1, 0), (2, 0)")
+    connect.delete(shop.connector)
+    shop.connector["table.include.list"] += ",public.added"
+    connect.add(shop.connector)
+
+    def has_topic():
+        shop.db.sql("UPDATE added SET v = v + 1 WHERE id = 1")
+        return "erp.public.added" in shop.kafka.topics()
+    wait_for("a change of the added table", has_topic, PATIENCE, 0.3)
+    shop.rest.source("added", "Debezium", brokers=[shop.kafka.url], topics=["erp.public.added"],
+                     snapshots="whole")
+    shop.rest.query("added", "MATCH (a:added) RETURN a.id AS id", ["added"])
+    says(shop.rest, "sources", "added", "table 'added' has had no snapshot")
+
+
+def a_snapshot_brings_what_was_not_sent(connect, shop):
+    shop.agrees(f"UPDATE orders SET note = '{os.urandom(9000).hex()}' WHERE id = 204", "a large value")
+    an_added_table_lacks_its_rows(connect, shop)
+    shop.db.sql("UPDATE orders SET id = 600 WHERE id = 204")
+    says(shop.rest, "sources", shop.name, "REPLICA IDENTITY FULL")
+    says(shop.rest, "continuousQueries", shop.name, "has left out values of 'note'")
+    shop.db.sql("ALTER TABLE orders ADD rank int DEFAULT 3; UPDATE orders SET v = 7 WHERE id = 201")
+    says(shop.rest, "sources", shop.name, "has the new column 'rank'")
+    shop.snapshot_again(connect, "ALTER TABLE orders REPLICA IDENTITY FULL")
+    shop.agrees("", "a snapshot brings the value")
+    shop.agrees("UPDATE orders SET id = 601 WHERE id = 600", "which now stays when the key changes")
+    shop.is_silent()
+    check(shop.rest.status("continuousQueries", shop.name)["warnings"] == [], "the query's warning has ended")
+    becomes(lambda: len(shop.rest.rows("added")), 2, "the added table has its rows", PATIENCE)
+    shop.is_silent("added")
+    shop.db.sql("ALTER TABLE orders REPLICA IDENTITY DEFAULT")
 
 
 def a_load_after_expiry_says_so(connect, shop):
@@ -187,6 +222,7 @@ def postgres_and_mysql_are_followed(running, kafka):
     for shop in shops:
         a_second_snapshot_replaces_the_rows(connect, shop)
         a_load_after_expiry_says_so(connect, shop)
+    a_snapshot_brings_what_was_not_sent(connect, shops[0])
     text_keys_need_keys(connect, shops[0])
     if ALL:
         infinity_is_read_in_other_modes(connect, shops[0])

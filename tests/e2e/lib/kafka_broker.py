@@ -198,17 +198,18 @@ class Broker(socketserver.ThreadingTCPServer):
         return pack("Ai", [pack("SA", name, [pack("ihqq", 0, error, -1 if error else first, -1)])], 0)
 
     def offsets(self, r):
-        name = r.take("iiS")[2]
+        return pack("A", [self.offsets_of(r.one("S"), list(r.array("iq"))) for _ in range(r.take("ii")[1])])
+
+    def offsets_of(self, name, wanted):
         topic = self.topics.get(name, Topic({}, electing=1))
         if topic.unknown:
             topic.unknown -= 1
-            return pack("A", [pack("SA", name, [pack("ihqq", 0, UNKNOWN_TOPIC, -1, -1)])])
+            return pack("SA", name, [pack("ihqq", 0, UNKNOWN_TOPIC, -1, -1)])
 
         def find(log, time):
             found = next((max(b[0], log.low) for b in log.batches if b[2] >= time and b[1] > log.low), -1)
             return {-2: log.low, -1: log.high}.get(time, found)
-        return pack("A", [pack("SA", name, [pack("ihqq", n, 0, -1, find(topic.partition(n), time))
-                                            for n, time in r.array("iq")])])
+        return pack("SA", name, [pack("ihqq", n, 0, -1, find(topic.partition(n), at)) for n, at in wanted])
 
     def fetch(self, r):
         wait_ms, answers = r.take("iiiib")[1], []

@@ -242,6 +242,7 @@ static int add_envelope(struct source *s, struct drs_feed_change change,
     if (mark == DRS_SNAPSHOT_NONE && change.problem == NULL) {
         drs_debezium_end_snapshots(&s->debezium);
     }
+    s->debezium.lacks.has_history = s->feed.loading && state_at(s, GAP_LAST) == 0;
     int rc = close_gap(s, &change, err);
     if (rc == 0) {
         rc = drs_debezium_add(&s->debezium, change, true, arena, err);

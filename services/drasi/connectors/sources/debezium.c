@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "drasi/connectors/sources/watermark.h"
 #include "replica/store.h"
 
 enum { LABELS_MAX = 1024, LABEL_BYTES = 16 };
@@ -16,6 +17,7 @@ void drs_debezium_init(struct drs_debezium *d, struct drs_connector *c, struct d
     drs_json_print(drs_value_get(c->properties, "keys"), &json);
     drs_json_print(drs_value_get(c->properties, "fullNames"), &json);
     *d = (struct drs_debezium){.connector = c, .feed = feed};
+    d->lacks = (struct drs_lacks){feed, .start_ns = drs_watermark_now_ms(c) * 1000000};
     snprintf(d->origin, sizeof d->origin, "%016" PRIx64, chassis_fnv1a(json.data, json.len));
     chassis_buf_fini(&json);
     feed->mirrors = feed->replays = true;
@@ -26,6 +28,7 @@ void drs_debezium_fini(struct drs_debezium *d)
     chassis_buf_fini(&d->labels);
     chassis_buf_fini(&d->replacing);
     chassis_buf_fini(&d->renewed);
+    drs_lacks_fini(&d->lacks);
     free(d->pending);
 }
 
@@ -62,7 +65,7 @@ bool drs_debezium_read(struct drs_debezium *d, const struct drs_envelope *envelo
     return wanted;
 }
 
-/* --- tables that share a topic --- */
+/* --- which ids are taken --- */
 
 enum { PENDING_SLOTS = 4096, PENDING_MAX = PENDING_SLOTS / 2 };
 
@@ -292,31 +295,102 @@ static int before_row(struct drs_debezium *d, const struct drs_feed_change *row,
     return 0;
 }
 
+/* --- what the source lacks --- */
+
+struct sole_row {
+    struct chassis_view id;
+    bool has_others;
+};
+
+static bool compare_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    struct sole_row *row = data;
+    row->has_others = !chassis_view_eq(node->id, row->id);
+    return !row->has_others;
+}
+
+/* A truncation or a whole snapshot makes up for all that its table lacks. The only row of a table is
+ * marked as its last. */
+static int end_omissions(struct drs_debezium *d, const struct drs_feed_change *change,
+                         struct chassis_error *err)
+{
+    bool whole = has_whole_snapshots(d) && !d->shares_labels;
+    struct sole_row row = {change->id, .has_others = true};
+    if (whole && d->last.snapshot == DRS_SNAPSHOT_LAST) {
+        row.has_others = false;
+        CHASSIS_TRY(drs_feed_scan(d->feed, change->label, compare_row, &row, err));
+    }
+    bool renews =
+        change->truncate || (whole && d->last.snapshot == DRS_SNAPSHOT_FIRST) || !row.has_others;
+    return renews ? drs_feed_end_omissions(d->feed, change, err) : 0;
+}
+
+/* With partial snapshots, rows are meant to be missing, and nothing would end a warning. */
+static int look_for_lacks(struct drs_debezium *d, const struct drs_feed_change *change,
+                          struct chassis_error *err)
+{
+    if (!has_whole_snapshots(d) || d->shares_labels) {
+        return 0;
+    }
+    int rc = drs_lacks_observe(&d->lacks, change, &d->last, err);
+    if (rc <= 0) {
+        return rc;
+    }
+    uint64_t label;
+    CHASSIS_TRY(label_at(d, change->old_id.len != 0 ? change->old_id : change->id, &label, err));
+    if (label == 0 && change->old_id.len != 0) { /* `before` may have a made-up key */
+        CHASSIS_TRY(label_at(d, change->id, &label, err));
+    }
+    if (label == 0) {
+        drs_lacks_warn_of_rows(&d->lacks, change);
+    }
+    return 0;
+}
+
+static void omit_values(struct drs_debezium *d, const struct drs_feed_change *change)
+{
+    const struct drs_envelope_facts *facts = &d->last;
+    struct chassis_view label = chassis_view_str(change->label);
+    for (size_t i = 0; i < facts->n_unreadable; i++) {
+        drs_feed_omit_unreadable(d->feed, (struct drs_omission){label, facts->unreadable[i]},
+                                 change->id);
+    }
+    for (size_t i = 0; i < facts->n_unsent; i++) {
+        if (drs_feed_note_omission(d->feed, (struct drs_omission){label, facts->unsent[i]})) {
+            drs_connector_warn_of_label(
+                d->connector, label,
+                "large values of '%.*s' in '%s' were not sent, as when a key changes: give the "
+                "table REPLICA IDENTITY FULL, and " DRS_LACKS_REMEDY ". The first was in '%.*s'",
+                CHASSIS_VIEW_ARG(facts->unsent[i]), change->label, CHASSIS_VIEW_ARG(change->id));
+        }
+    }
+}
+
 int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool ordered,
                      struct chassis_arena *arena, struct chassis_error *err)
 {
     const struct drs_envelope_facts *facts = &d->last;
     bool is_row = change.label[0] != '\0' && change.id.len != 0;
     bool may_replace = is_row && has_whole_snapshots(d);
-    int rc = may_replace ? before_row(d, &change, ordered, err) : 0;
-    if (rc == 0 && facts->by_message_key) {
-        rc = prepare_pending(d, err);
+    if (is_row || change.truncate) {
+        CHASSIS_TRY(end_omissions(d, &change, err));
     }
-    if (rc == 0 && facts->by_message_key && is_row) {
-        rc = choose_id(d, &change, arena, err);
+    if (may_replace) {
+        CHASSIS_TRY(before_row(d, &change, ordered, err));
     }
-    if (rc == 0 && may_replace && facts->snapshot != DRS_SNAPSHOT_NONE) {
-        rc = warn_of_snapshot(d, &change, err);
+    CHASSIS_TRY(prepare_pending(d, err));
+    if (facts->by_message_key && is_row) {
+        CHASSIS_TRY(choose_id(d, &change, arena, err));
     }
-    for (size_t i = 0; rc == 0 && i < facts->n_unreadable; i++) {
-        drs_feed_omit_unreadable(
-            d->feed, (struct drs_omission){chassis_view_str(change.label), facts->unreadable[i]},
-            change.id);
+    if (may_replace && facts->snapshot != DRS_SNAPSHOT_NONE) {
+        CHASSIS_TRY(warn_of_snapshot(d, &change, err));
     }
-    if (rc != 0 || (rc = drs_feed_add(d->feed, &change, err)) != 0) {
-        return rc;
+    if (is_row || change.truncate) {
+        CHASSIS_TRY(look_for_lacks(d, &change, err));
     }
-    if (facts->by_message_key) {
+    omit_values(d, &change);
+    CHASSIS_TRY(drs_feed_add(d->feed, &change, err));
+    if (change.id.len != 0) {
         note_pending(d, &change);
     }
     if (facts->snapshot == DRS_SNAPSHOT_LAST) {
@@ -361,18 +435,6 @@ static int find_table_without_snapshot(struct chassis_txn *txn, void *data,
     } while (rc == 0 && label.len != 0 && !r->lacks_table);
     chassis_buf_fini(&label);
     return rc;
-}
-
-struct sole_row {
-    struct chassis_view id;
-    bool has_others;
-};
-
-static bool compare_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
-{
-    struct sole_row *row = data;
-    row->has_others = !chassis_view_eq(node->id, row->id);
-    return !row->has_others;
 }
 
 /* A table's only row is marked as its last. Such a mark counts only behind a first one, because the gap

@@ -5,11 +5,10 @@
 #ifndef DRS_SOURCES_DEBEZIUM_H
 #define DRS_SOURCES_DEBEZIUM_H
 
-#include "drasi/connectors/sources/envelope.h"
+#include "drasi/connectors/sources/lacks.h"
 
 /* Follows a warning of events that were dropped unread. */
-#define DRS_DEBEZIUM_GAP_ADVICE                                                                    \
-    ", so rows may be missing or stale: let Debezium take a whole snapshot"
+#define DRS_DEBEZIUM_GAP_ADVICE ", so rows may be missing or stale: " DRS_LACKS_REMEDY
 
 /* Zeroed, it can be finished. */
 struct drs_debezium {
@@ -17,6 +16,7 @@ struct drs_debezium {
     struct drs_feed *feed;
     char origin[17];                /* of the properties that labels and ids depend on */
     struct drs_envelope_facts last; /* of the event that was read last */
+    struct drs_lacks lacks;
 
     /* Private. */
     struct chassis_buf labels;      /* the hashes of each label and of its database */

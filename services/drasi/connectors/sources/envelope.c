@@ -10,7 +10,8 @@ struct reading {
     struct drs_value properties;
     struct chassis_arena *arena;
     struct drs_value schema, payload, attributes;
-    const char *table; /* its full name */
+    const char *table;           /* its full name */
+    struct chassis_view lacking; /* a column of `keys` */
     struct drs_feed_change change;
     struct drs_envelope_facts facts;
 };
@@ -114,14 +115,14 @@ static const char *read_source(struct reading *r, struct chassis_view database)
     return NULL;
 }
 
-/* Empty if the row lacks one of the columns. */
-static struct chassis_view id_of(const struct reading *r, struct drs_list columns,
-                                 struct drs_value row)
+/* Empty if the row lacks one of the columns, which is then `lacking`. */
+static struct chassis_view id_of(struct reading *r, struct drs_list columns, struct drs_value row)
 {
     struct drs_value *parts = DRS_NEW(r->arena, struct drs_value, columns.count);
     for (size_t i = 0; i < columns.count; i++) {
         parts[i] = row.type == DRS_MAP ? drs_map_get(row.map, columns.items[i].text) : drs_null();
         if (parts[i].type == DRS_NULL || drs_envelope_is_unavailable(parts[i])) {
+            r->lacking = columns.items[i].text;
             return chassis_view(NULL, 0);
         }
     }
@@ -172,7 +173,7 @@ static const char *identify(struct reading *r)
         const char *problem = read_key(r);
         return problem != NULL || r->change.id.len != 0
                    ? problem
-                   : "it has no key: name the columns of its table in 'keys'";
+                   : "it has no key: name the columns of its label in 'keys'";
     }
     struct chassis_view before = id_of(r, columns.list, drs_value_get(r->payload, "before"));
     r->change.id = r->change.op == DRS_DELETE
@@ -181,7 +182,11 @@ static const char *identify(struct reading *r)
     if (r->change.op == DRS_UPDATE && !chassis_view_eq(before, r->change.id)) {
         r->change.old_id = before;
     }
-    return r->change.id.len != 0 ? NULL : "its row lacks a column that 'keys' names";
+    if (r->change.id.len != 0) {
+        return NULL;
+    }
+    return chassis_arena_printf(r->arena, "its row lacks the column '%.*s', which 'keys' names",
+                                CHASSIS_VIEW_ARG(r->lacking));
 }
 
 /* The schemas of the members of a struct, by their names. */
@@ -215,11 +220,14 @@ static const char *read_row(struct reading *r)
     struct chassis_view *kept = DRS_NEW(r->arena, struct chassis_view, after.map.count);
     r->change.kept.items = kept;
     r->facts.unreadable = DRS_NEW(r->arena, struct chassis_view, after.map.count);
+    r->facts.unsent = DRS_NEW(r->arena, struct chassis_view, after.map.count);
+    r->facts.before = before.type == DRS_MAP ? before.map : (struct drs_map){0};
+    r->facts.after = after.map;
     for (size_t i = 0; i < after.map.count; i++) {
         struct drs_entry entry = after.map.entries[i];
         bool known = true;
         if (drs_envelope_is_unavailable(entry.value)) { /* REPLICA IDENTITY FULL has it before */
-            entry.value = before.type == DRS_MAP ? drs_map_get(before.map, entry.key) : drs_null();
+            entry.value = drs_map_get(r->facts.before, entry.key);
             known =
                 !drs_envelope_is_filler(entry.value) && !drs_envelope_is_unavailable(entry.value);
         }
@@ -228,7 +236,10 @@ static const char *read_row(struct reading *r)
             kept[r->change.kept.count++] = entry.key;
             continue;
         }
-        if (!known || !drs_envelope_type(&typing, drs_map_get(schemas, entry.key), &entry.value)) {
+        if (!known) {
+            r->facts.unsent[r->facts.n_unsent++] = entry.key;
+            entry.value = drs_null();
+        } else if (!drs_envelope_type(&typing, drs_map_get(schemas, entry.key), &entry.value)) {
             r->facts.unreadable[r->facts.n_unreadable++] = entry.key;
             entry.value = drs_null();
         }
@@ -251,6 +262,7 @@ static const char *read_change(struct reading *r, struct chassis_view op,
         return problem;
     }
     problem = identify(r);
+    r->facts.is_read = op.data[0] == 'r';
     r->facts.snapshot = mark_of(r);
     r->facts.routed =
         r->facts.snapshot != DRS_SNAPSHOT_NONE && r->envelope->topic != NULL && is_routed(r);

@@ -34,8 +34,12 @@ struct drs_envelope_facts {
     bool tombstone;
     bool by_message_key;             /* the id is made of the topic and the message's key */
     bool routed;                     /* of a snapshot's row: its topic may have other tables too */
+    bool is_read;                    /* a row of a snapshot, also of an incremental one */
+    struct drs_map before, after;    /* as they were sent, or empty */
     struct chassis_view *unreadable; /* the columns that are null for that reason */
     size_t n_unreadable;
+    struct chassis_view *unsent; /* those that are null because a new row came without them */
+    size_t n_unsent;
 };
 
 /* `properties` are those of the source. False for an event that changes no row, such as a

@@ -92,38 +92,6 @@ void drs_feed_close(struct drs_feed *f)
     chassis_arena_fini(&f->arena);
 }
 
-/* True for the first value of that property. */
-static bool note_omission(struct drs_feed *f, struct drs_omission omission)
-{
-    chassis_counter_add(
-        chassis_counter("drasi_omitted_total", "Values that were too large or could not be read.",
-                        &(struct chassis_label){"source", f->connector->spec.name}, 1),
-        1);
-    return drs_omissions_add(&f->omissions, omission, &f->arena);
-}
-
-void drs_feed_omit(struct drs_feed *f, struct drs_omission omission)
-{
-    if (note_omission(f, omission)) {
-        drs_connector_warn(
-            f->connector,
-            "values of '%.*s' in '%.*s' are left out: an element holds at most 64 KiB",
-            CHASSIS_VIEW_ARG(omission.property), CHASSIS_VIEW_ARG(omission.label));
-    }
-}
-
-void drs_feed_omit_unreadable(struct drs_feed *f, struct drs_omission omission,
-                              struct chassis_view id)
-{
-    if (note_omission(f, omission)) {
-        drs_connector_warn(
-            f->connector,
-            "values of '%.*s' in '%.*s' that cannot be read are left out, first in '%.*s'",
-            CHASSIS_VIEW_ARG(omission.property), CHASSIS_VIEW_ARG(omission.label),
-            CHASSIS_VIEW_ARG(id));
-    }
-}
-
 /* --- dead changes --- */
 
 static void publish_dead(struct drs_feed *f, const struct drs_feed_change *change, const char *why)
@@ -147,8 +115,9 @@ static void publish_dead(struct drs_feed *f, const struct drs_feed_change *chang
         return; /* it would come back for ever */
     }
     if (drs_connector_now_ms() >= f->quiet_until_ms) {
-        drs_connector_warn(c, "a change cannot be read (" DRS_DEAD_COMMAND " shows all): %s",
-                           reason);
+        drs_connector_warn_of_label(c, chassis_view_str(change->label),
+                                    "a change cannot be read (" DRS_DEAD_COMMAND " shows all): %s",
+                                    reason);
         drs_dead_prepare(c);
         f->quiet_until_ms = drs_connector_now_ms() + DRS_DEAD_QUIET_MS;
     }
@@ -191,6 +160,7 @@ static struct drs_feed_entry entry_of(const struct drs_feed *f,
     if (change->truncate) {
         chassis_buf_append_view(&e.bytes, label);
         e.write.truncate = chassis_buf_view(&e.bytes);
+        e.write.replace = change->renews;
         return e;
     }
     struct drs_change whole = change_of(change, &label);
@@ -245,7 +215,7 @@ static void forget_closed(struct drs_feed *f)
     f->n = kept;
 }
 
-/* The engine has dropped change `i`, because the merged element would be too large. */
+/* The engine has dropped change `i`: it has nothing to merge into, or the result is too large. */
 static void take_dropped(struct drs_feed *f, size_t i, struct chassis_arena *arena)
 {
     struct chassis_reader in = chassis_reader(f->entries[i].write.change);
@@ -255,7 +225,8 @@ static void take_dropped(struct drs_feed *f, size_t i, struct chassis_arena *are
         .id = e.id, .label = chassis_arena_text(arena, label), .properties = e.properties};
     publish_dead(f, &dead,
                  f->replays && !f->entries[i].write.replace
-                     ? "the update lacks values, and there is no element that has them"
+                     ? "the update lacks values, and there is no element that has them: "
+                       "let Debezium take a whole snapshot"
                      : "the element has or had more than 64 KiB");
 }
 

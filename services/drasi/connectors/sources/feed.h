@@ -23,6 +23,7 @@ RECORD_DEFINE(drs_feed_offset, 0, "offset", DRS_FEED_OFFSET);
 struct drs_feed_change {
     enum drs_operation op;
     bool truncate;     /* all elements with the label go */
+    bool renews;       /* with `truncate`: only the omissions of the label go */
     const char *label; /* "" if a deletion or a dead change does not know it */
     struct chassis_view id, old_id;
     struct drs_map properties;
@@ -146,11 +147,17 @@ void drs_feed_close(struct drs_feed *feed);
  * ordered log waits for the backlog of another source. */
 int drs_feed_add(struct drs_feed *feed, const struct drs_feed_change *change,
                  struct chassis_error *err);
+/* Tells the queries what the source lacks. True the first time: the caller then warns of the cause. */
+bool drs_feed_note_omission(struct drs_feed *feed, struct drs_omission omission);
 /* Tells the queries that values of a property are too large and were left out. */
 void drs_feed_omit(struct drs_feed *feed, struct drs_omission omission);
 /* The same for a value that cannot be read, in the element with this id. */
 void drs_feed_omit_unreadable(struct drs_feed *feed, struct drs_omission omission,
                               struct chassis_view id);
+/* Ends the omissions of a label and their warning, because `first` begins to bring all its rows again.
+ * No change set may be open. */
+int drs_feed_end_omissions(struct drs_feed *feed, const struct drs_feed_change *first,
+                           struct chassis_error *err);
 void drs_feed_end_set(struct drs_feed *feed);
 /* Commits the change sets that have ended. Without `always`, only if they have a change or
  * end a hold. */

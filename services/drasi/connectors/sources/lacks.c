@@ -1,0 +1,162 @@
+#include "drasi/connectors/sources/lacks.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/assert.h"
+#include "base/hash.h"
+#include "replica/store.h"
+
+enum { TABLES_MAX = 1024, COLUMNS_MAX = 4096 };
+
+struct drs_known_table {
+    uint64_t label;             /* a hash */
+    bool may_have_snapshot;     /* then a filter explains an unknown row */
+    int64_t newest_ns;          /* Debezium repeats only events that are no newer */
+    uint64_t shape;             /* the sum of the hashes of its last row's columns */
+    struct chassis_buf columns; /* the hashes of all that it has had */
+};
+
+void drs_lacks_fini(struct drs_lacks *lacks)
+{
+    for (size_t i = 0; i < lacks->n_tables; i++) {
+        chassis_buf_fini(&lacks->tables[i].columns);
+    }
+    free(lacks->tables);
+}
+
+static uint64_t hash_of(struct chassis_view text)
+{
+    return chassis_fnv1a(text.data, text.len);
+}
+
+struct probe {
+    uint64_t source;
+    struct chassis_view label;
+    bool has_rows;
+};
+
+static bool note_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    ((struct probe *)data)->has_rows = true;
+    return false;
+}
+
+static int find_row(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct probe *p = data;
+    uint64_t next = 0;
+    return drs_read_nodes(txn, p->source, p->label, SIZE_MAX, &next, note_row, p, err);
+}
+
+/* Gives NULL if there are too many. The rows that an earlier run has stored may be of a snapshot. */
+static int find_table(struct drs_lacks *lacks, const char *label,
+                      struct drs_known_table **ret_table, struct chassis_error *err)
+{
+    struct drs_connector *c = lacks->feed->connector;
+    struct probe probe = {c->spec.id, .label = chassis_view_str(label)};
+    uint64_t hash = hash_of(probe.label);
+    size_t i = 0;
+    while (i < lacks->n_tables && lacks->tables[i].label != hash) {
+        i++;
+    }
+    if (lacks->tables == NULL) {
+        lacks->tables = chassis_base_zalloc(TABLES_MAX * sizeof *lacks->tables);
+    }
+    if (i == lacks->n_tables && i < TABLES_MAX) {
+        if (!lacks->feed->loading) {
+            CHASSIS_TRY(replica_store_read(c->consensus, find_row, &probe, err));
+        }
+        lacks->tables[lacks->n_tables++] =
+            (struct drs_known_table){hash, .may_have_snapshot = probe.has_rows};
+    }
+    *ret_table = i < TABLES_MAX ? &lacks->tables[i] : NULL;
+    return 0;
+}
+
+/* --- columns --- */
+
+/* False if the table has had it before. */
+static bool add_column(struct drs_known_table *table, struct chassis_view name)
+{
+    uint64_t hash = hash_of(name);
+    for (size_t at = 0; at < table->columns.len; at += sizeof hash) {
+        if (chassis_get_le64(table->columns.data + at) == hash) {
+            return false;
+        }
+    }
+    if (table->columns.len == COLUMNS_MAX * sizeof hash) {
+        return false;
+    }
+    chassis_buf_append_le64(&table->columns, hash);
+    return true;
+}
+
+static void warn_of_column(struct drs_feed *feed, const char *label, struct chassis_view column)
+{
+    if (drs_feed_note_omission(feed, (struct drs_omission){chassis_view_str(label), column})) {
+        drs_connector_warn_of_label(feed->connector, chassis_view_str(label),
+                                    "table '%s' has the new column '%.*s', and older rows may lack "
+                                    "its values: " DRS_LACKS_REMEDY,
+                                    label, CHASSIS_VIEW_ARG(column));
+    }
+}
+
+/* A column without a default is null in older rows, which is what queries see. The first row with the
+ * column tells that, best by what it was before its update. */
+static void compare_columns(struct drs_lacks *lacks, struct drs_known_table *table,
+                            const char *label, const struct drs_envelope_facts *facts, bool is_news)
+{
+    uint64_t shape = 0;
+    for (size_t i = 0; i < facts->after.count; i++) {
+        shape += hash_of(facts->after.entries[i].key);
+    }
+    bool has_older_rows = table->columns.len != 0;
+    struct drs_map sample =
+        facts->before.count == facts->after.count ? facts->before : facts->after;
+    for (size_t i = 0; shape != table->shape && i < facts->after.count; i++) {
+        struct chassis_view name = facts->after.entries[i].key;
+        if (add_column(table, name) && has_older_rows && is_news &&
+            drs_map_get(sample, name).type != DRS_NULL) {
+            warn_of_column(lacks->feed, label, name);
+        }
+    }
+    table->shape = shape;
+}
+
+/* --- rows --- */
+
+int drs_lacks_observe(struct drs_lacks *lacks, const struct drs_feed_change *change,
+                      const struct drs_envelope_facts *facts, struct chassis_error *err)
+{
+    struct drs_known_table *table = NULL;
+    CHASSIS_TRY(find_table(lacks, change->label, &table, err));
+    if (table == NULL) {
+        return 0;
+    }
+    bool is_news = change->time_ns > table->newest_ns && !facts->is_read;
+    table->newest_ns = MAX(table->newest_ns, change->time_ns);
+    table->may_have_snapshot = table->may_have_snapshot || facts->is_read || change->truncate;
+    if (change->truncate) {
+        chassis_buf_clear(&table->columns);
+        table->shape = 0;
+        return 0;
+    }
+    if (facts->after.count != 0) {
+        compare_columns(lacks, table, change->label, facts, is_news);
+    }
+    return is_news && change->op != DRS_INSERT && change->problem == NULL &&
+           !table->may_have_snapshot && (lacks->has_history || change->time_ns > lacks->start_ns);
+}
+
+void drs_lacks_warn_of_rows(struct drs_lacks *lacks, const struct drs_feed_change *change)
+{
+    struct chassis_view label = chassis_view_str(change->label);
+    if (drs_feed_note_omission(lacks->feed, (struct drs_omission){.label = label})) {
+        drs_connector_warn_of_label(
+            lacks->feed->connector, label,
+            "table '%s' has had no snapshot, as when it is added to a running connector, and a row "
+            "was %s that never came: " DRS_LACKS_REMEDY,
+            change->label, change->op == DRS_DELETE ? "deleted" : "updated");
+    }
+}

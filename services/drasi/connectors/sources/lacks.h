@@ -1,0 +1,36 @@
+/* Notices rows and values that Debezium has never sent: those of a table that was added to a running
+ * connector, and those of a column that was added to a table.
+ *
+ * It records them as omissions of the feed, so the warnings outlast a restart. What it knows of a
+ * table does not. In doubt it is silent.
+ * Threads: one at a time.
+ */
+#ifndef DRS_SOURCES_LACKS_H
+#define DRS_SOURCES_LACKS_H
+
+#include "drasi/connectors/sources/envelope.h"
+
+#define DRS_LACKS_REMEDY "let Debezium take a whole snapshot"
+
+/* Zeroed, it can be finished. */
+struct drs_lacks {
+    struct drs_feed *feed;
+    int64_t start_ns; /* of this run */
+    /* Set by the source for each update and deletion. This run has read all earlier events of the
+     * row, and none was compacted. */
+    bool has_history;
+
+    /* Private. */
+    struct drs_known_table *tables;
+    size_t n_tables;
+};
+
+void drs_lacks_fini(struct drs_lacks *lacks);
+/* Call it for each change with a label, before that is added to the feed. It warns of new columns.
+ * Returns 1 if the change shows that rows are missing, unless its own row is stored. */
+int drs_lacks_observe(struct drs_lacks *lacks, const struct drs_feed_change *change,
+                      const struct drs_envelope_facts *facts, struct chassis_error *err);
+/* The row of such a change is not stored. */
+void drs_lacks_warn_of_rows(struct drs_lacks *lacks, const struct drs_feed_change *change);
+
+#endif
