@@ -138,7 +138,7 @@ static void print_value(struct dctl *d, const struct dctl_node *value)
 static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     get_request req = CORE__REGISTRY__KEY_VALUE__V1__GET_REQUEST__INIT;
-    get_response *res;
+    get_response *res = NULL;
     req.key = argv[0];
     req.stale = dctl_flag(d, "stale");
     req.at_revision = dctl_number(d, "at", 0);
