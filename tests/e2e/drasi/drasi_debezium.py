@@ -394,10 +394,10 @@ def what_was_never_sent_is_reported(running):
         rest.source("shop", "Debezium", brokers=[broker.url], topics=[f"dbo.{t}" for t in tables],
                     snapshots="whole", **more)
 
-    def snapshot_ends_it(v, keys="ab", **values):
+    def snapshot_ends_it(v, keys="ab", op="r", **values):
         says(rest, "continuousQueries", "q", "has left out")
         marks = ["first", "last"][-len(keys):]
-        send(*(change("r", key, mark=mark, v=v, **values) for key, mark in zip(keys, marks)))
+        send(*(change(op, key, mark=mark, v=v, **values) for key, mark in zip(keys, marks)))
         shows(rest, "a snapshot", **dict.fromkeys(keys, v))
         becomes(lambda: (warnings_of(rest), rest.status("continuousQueries", "q")["warnings"]), ("", []),
                 "ends the warnings of source and query")
@@ -422,7 +422,7 @@ def what_was_never_sent_is_reported(running):
     snapshot_ends_it(3, "a")
     send(change("u", "a", more=4))
     says(rest, "sources", "shop", "table 'orders' has the new column 'more'")
-    snapshot_ends_it(5)
+    snapshot_ends_it(5, op="c", newer=1)  # as Debezium's ReadToInsertEvent writes it
     send(change("u", "unknown", text=UNAVAILABLE))
     says(rest, "sources", "shop", "no element that has them: let Debezium take a whole snapshot")
     check("64 KiB" not in warnings_of(rest), "no other cause is named")

@@ -262,8 +262,9 @@ static const char *read_change(struct reading *r, struct chassis_view op,
         return problem;
     }
     problem = identify(r);
-    r->facts.is_read = op.data[0] == 'r';
     r->facts.snapshot = mark_of(r);
+    /* Debezium's ReadToInsertEvent makes a `c` of each `r`, and leaves the mark. */
+    r->facts.is_read = op.data[0] == 'r' || r->facts.snapshot != DRS_SNAPSHOT_NONE;
     r->facts.routed =
         r->facts.snapshot != DRS_SNAPSHOT_NONE && r->envelope->topic != NULL && is_routed(r);
     return problem != NULL || r->change.op == DRS_DELETE ? problem : read_row(r);
