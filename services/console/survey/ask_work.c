@@ -360,7 +360,8 @@ static void take_connectors(const DQ(ListResponse) * res, struct chassis_buf *li
         bool failing = strcmp(one->status->state, "Failing") == 0;
         struct survey_connector c = {source ? "source" : "reaction",
                                      source ? one->source->name : one->reaction->name, failing,
-                                     failing ? one->status->error : one->status->incident};
+                                     failing ? one->status->error : one->status->incident,
+                                     source && strcmp(one->source->kind, "Debezium") == 0};
         if (failing || c.reason[0] != '\0') {
             chassis_buf_append(list, &c, sizeof c);
         }

@@ -140,6 +140,7 @@ struct survey_connector {
     const char *kind, *name; /* "source" or "reaction" */
     bool failing;
     const char *reason;
+    bool is_debezium;
 };
 
 /* A stream without any limit. */

@@ -270,6 +270,9 @@ static void judge_connector(struct judge *j, const struct survey_connector *c)
             .command = JUDGE_TEXT(j, "dctl %ss get %s", c->kind, judge_operand(j, c->name)),
             .advice =
                 c->failing ? "Correct the cause. Drasi keeps trying."
+                : c->is_debezium
+                    ? "Do what its warnings say. As a rule, a load does not help, but a snapshot "
+                      "does: start Debezium's connector once with snapshot.mode=always."
                 : source
                     ? "Correct the cause, then reload the source with dctl sources load. " LOAD_RISK
                     : "Correct the cause, and check what its receiver has."});

@@ -9,7 +9,7 @@ add_library(drasi_connectors STATIC catalyst.c connector.c connectors.c dead.c k
     sources/blueprint.c sources/catalyst.c sources/debezium.c sources/feed.c sources/message.c
     sources/backlog.c sources/event.c sources/feed_omissions.c sources/lacks.c
     sources/outages.c sources/payload.c
-    sources/query.c sources/sites.c sources/watermark.c
+    sources/query.c sources/sites.c sources/snapshots.c sources/watermark.c
     reactions/catalyst.c reactions/deliver.c reactions/draco.c reactions/grpc.c reactions/log.c)
 target_link_libraries(drasi_connectors PRIVATE draft_options
     PUBLIC drasi_envelope drasi_formats drasi_machine drasi_postgres_text chassis_replica chassis_runtime

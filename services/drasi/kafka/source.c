@@ -43,7 +43,6 @@ struct source {
     uint64_t
         deleted[KAFKA_PARTITIONS_MAX]; /* a hash of the last message's key if it deleted, or 0 */
     size_t n_behind;                   /* partitions that have not reached their ends */
-    bool had_snapshot;                 /* a row of one, since the last check */
     bool heard;                        /* since the last check */
 };
 
@@ -91,8 +90,12 @@ static int check_topics(struct source *s, struct chassis_error *err)
             find_slot(&s->feed.state, name_of(t, 0)) < count_slots(&s->feed.state)) {
             rc = chassis_error_set(err, CHASSIS_NOT_FOUND, "topic '%s' does not exist", t->name);
         }
-        chassis_buf_printf(&advice, "%stopic '%s' does not exist yet", advice.len != 0 ? "\n" : "",
-                           t->name);
+        bool is_first = advice.len == 0;
+        chassis_buf_printf(
+            &advice, "%stopic '%s' does not exist yet%s", is_first ? "" : "\n", t->name,
+            is_first
+                ? ". If its table has rows and was added to a running connector, " DRS_LACKS_REMEDY
+                : "");
     }
     drs_connector_advise(s->connector, rc == 0 && advice.len != 0 ? (char *)advice.data : "");
     chassis_buf_fini(&advice);
@@ -120,6 +123,7 @@ static bool lay_out(struct source *s, const struct chassis_buf *stored)
                 set(slots, i, LOST, get(slots, i, LOST) + begin - get(slots, i, NEXT));
                 set(slots, i, NEXT, begin);
                 set(slots, i, NEWEST, 0);
+                drs_snapshots_forget(&s->debezium.snapshots);
             }
         }
     }
@@ -156,6 +160,7 @@ static int start(struct source *s, struct chassis_error *err)
     int rc = 0;
     if (!s->feed.loaded || !lay_out(s, &stored)) {
         lay_out(s, &(struct chassis_buf){0});
+        drs_snapshots_forget(&s->debezium.snapshots);
         s->has_loaded = true;
         rc = drs_feed_begin_load(&s->feed, err);
     }
@@ -219,6 +224,7 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
     if ((uint64_t)m->offset < next) {
         bool other = (uint64_t)m->offset + 1 == next && newest != 0 && newest != hash_of(m);
         s->state = other ? NEEDS_LOAD : s->state;
+        drs_snapshots_recall(&s->debezium.snapshots, &change, s->debezium.last.snapshot);
         chassis_arena_fini(&arena);
         return 0;
     }
@@ -228,19 +234,24 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
     s->debezium.lacks.has_history = wanted && change.op != DRS_INSERT &&
                                     s->from_start[m->partition] &&
                                     kafka_tombstones_ms(&s->client, m->topic) == INT64_MAX;
+    s->debezium.snapshots.is_compacted = s->debezium.last.snapshot == DRS_SNAPSHOT_FIRST &&
+                                         kafka_tombstones_ms(&s->client, m->topic) != INT64_MAX;
     s->feed.read = (struct drs_feed_offset){(uint64_t)m->offset, get(slots, m->partition, NAME)};
     int rc = wanted
                  ? drs_debezium_add(&s->debezium, change, m->topic->n_partitions == 1, &arena, err)
                  : 0;
-    s->had_snapshot = s->had_snapshot || s->debezium.last.snapshot != DRS_SNAPSHOT_NONE;
     if (drs_debezium_begins_snapshot(&s->debezium)) {
         close_gaps(s, m->topic);
     }
     if (change.truncate && m->topic->n_partitions > 1) {
-        drs_connector_warn(s->connector,
-                           "'%s' was truncated, but topic '%s' has several partitions, which keep "
-                           "no common order: rows may be wrong",
-                           change.label, m->topic->name);
+        struct chassis_view label = chassis_view_str(change.label);
+        drs_feed_note_omission(&s->feed, (struct drs_omission){.label = label});
+        drs_connector_warn_of_label(
+            s->connector, label,
+            "'%s' was truncated, but topic '%s' has several partitions, which keep "
+            "no common order, so rows may be wrong. Stop the connector, delete the topic, "
+            "and " DRS_LACKS_REMEDY,
+            change.label, m->topic->name);
     }
     chassis_arena_fini(&arena);
     set(slots, m->partition, NEXT, (uint64_t)m->offset + 1);
@@ -296,11 +307,10 @@ static int check(struct source *s, struct chassis_error *err)
     }
     /* A load goes to the ends that it began with. */
     rc = kafka_offsets(&s->client, true, s->feed.loading ? s->begins : s->ends, err);
-    if (!s->had_snapshot) { /* its last mark may be in a topic that is not read */
-        drs_debezium_end_snapshots(&s->debezium);
-        drs_feed_end_set(&s->feed);
+    if (rc == 0 && !stalled) {
+        rc = drs_snapshots_check(&s->debezium.snapshots, err);
     }
-    s->heard = s->had_snapshot = false;
+    s->heard = false;
     s->n_behind = 0;
     for (size_t i = 0; i < s->client.n_partitions; i++) {
         s->n_behind += s->reached[i] < s->ends[i];
@@ -394,6 +404,7 @@ static int run(struct drs_connector *c, struct chassis_error *err)
     s->connector = c;
     drs_debezium_init(&s->debezium, c, &s->feed);
     int rc = drs_feed_open(&s->feed, c, s->debezium.origin, err);
+    rc = rc == 0 ? drs_debezium_resume(&s->debezium, err) : rc;
     rc = rc == 0 ? kafka_open(&s->client, c, err) : rc;
     rc = rc == 0 ? check_topics(s, err) : rc;
     rc = rc == 0 ? kafka_offsets(&s->client, false, s->begins, err) : rc;

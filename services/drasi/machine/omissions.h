@@ -7,6 +7,10 @@
 
 #include "drasi/indexes/records.h"
 
+/* What ends the omissions of a source Debezium. */
+#define DRS_LACKS_REMEDY                                                                           \
+    "let Debezium take a whole snapshot by starting its connector once with snapshot.mode=always"
+
 /* Adds a copy to a list of drs_omission. False if the list says it already. */
 bool drs_omissions_add(struct record_list *list, struct drs_omission omission,
                        struct chassis_arena *arena);

@@ -4,6 +4,7 @@
 #include "base/hex.h"
 #include "drasi/indexes/sorted.h"
 #include "drasi/machine/parts.h"
+#include "drasi/machine/stamps.h"
 
 enum { PAGE_BYTES = 1 << 20, TOKEN_DIGITS = 16 };
 enum { MESSAGE_BYTES = 3 << 20 }; /* gRPC clients take 4 MiB by default */
@@ -176,9 +177,26 @@ static bool visit_stored(struct chassis_view body, drs_node_fn *visit, void *dat
     return goes_on;
 }
 
+int drs_read_stamp(struct chassis_txn *txn, uint64_t *ret_stamp, struct chassis_error *err)
+{
+    struct drs_meta meta;
+    CHASSIS_TRY(
+        replica_store_get(txn, &drs_table_meta, chassis_view_str(DRS_META_KEY), NULL, &meta, err));
+    *ret_stamp = meta.stamp;
+    return 0;
+}
+
 int drs_read_nodes(struct chassis_txn *txn, uint64_t source, struct chassis_view label,
                    size_t limit, uint64_t *next, drs_node_fn *visit, void *data,
                    struct chassis_error *err)
+{
+    return drs_read_stamped_nodes(txn, source, label, (struct drs_stamps){0, UINT64_MAX}, limit,
+                                  next, visit, data, err);
+}
+
+int drs_read_stamped_nodes(struct chassis_txn *txn, uint64_t source, struct chassis_view label,
+                           struct drs_stamps stamps, size_t limit, uint64_t *next,
+                           drs_node_fn *visit, void *data, struct chassis_error *err)
 {
     struct replica_key start, key;
     uint64_t swept = 0;
@@ -199,7 +217,8 @@ int drs_read_nodes(struct chassis_txn *txn, uint64_t source, struct chassis_view
         r = r != 0 ? r
                    : replica_store_get(txn, &drs_table_elements, drs_key_begin(&key, node.value),
                                        NULL, &stored, err);
-        if (r == 0 && stored.stamp > swept && !visit_stored(stored.body, visit, data)) {
+        if (r == 0 && stored.stamp > swept && stored.stamp > stamps.above &&
+            stored.stamp <= stamps.up_to && !visit_stored(stored.body, visit, data)) {
             break;
         }
     }

@@ -1,4 +1,5 @@
 /* The warnings that a query gets from the state of a source. */
+#include "drasi/machine/omissions.h"
 #include "drasi/machine/read.h"
 #include "drasi/plan/plan.h"
 
@@ -28,11 +29,18 @@ static const struct drs_wait *absent_label(const struct drs_plan *plan,
     return NULL;
 }
 
+static bool is_debezium(const struct drs_spec *spec, struct chassis_arena *arena)
+{
+    struct drs_value body;
+    return drs_json_parse(spec->body, arena, &body, NULL) == 0 &&
+           drs_value_same(drs_value_get(body, "kind"), drs_text(chassis_view_str("Debezium")));
+}
+
 /* NULL if the query does not read what is left out. */
-static const char *describe(const struct drs_plan *plan, bool piped, bool pushed,
+static const char *describe(const struct drs_plan *plan, bool piped, const struct drs_spec *source,
                             const struct drs_omission *o, struct chassis_arena *arena)
 {
-    if (o->label.len == 0 && pushed) {
+    if (o->label.len == 0 && source->pushed) {
         return "has left out changes that would have made an element larger than 64 KiB";
     }
     if (o->label.len == 0) {
@@ -41,6 +49,12 @@ static const char *describe(const struct drs_plan *plan, bool piped, bool pushed
     }
     if (!piped && !drs_reads_label(plan, o->label)) {
         return NULL;
+    }
+    if (o->property.len == 0 && is_debezium(source, arena)) {
+        return chassis_arena_printf(arena,
+                                    "may have left out rows of '%.*s', or have stale ones: its "
+                                    "status says why. As a rule, " DRS_LACKS_REMEDY,
+                                    CHASSIS_VIEW_ARG(o->label));
     }
     if (o->property.len == 0) {
         return chassis_arena_printf(arena,
@@ -51,6 +65,14 @@ static const char *describe(const struct drs_plan *plan, bool piped, bool pushed
     if (!piped && !plan->reads.all_properties &&
         !drs_names_has(plan->reads.properties, o->property)) {
         return NULL;
+    }
+    if (is_debezium(source, arena)) {
+        return chassis_arena_printf(arena,
+                                    "may have left out values of '%.*s' in '%.*s', as when a "
+                                    "column is new or a value is large "
+                                    "or cannot be read: the query sees null for them. Its status "
+                                    "says why. As a rule, " DRS_LACKS_REMEDY,
+                                    CHASSIS_VIEW_ARG(o->property), CHASSIS_VIEW_ARG(o->label));
     }
     return chassis_arena_printf(
         arena,
@@ -83,7 +105,7 @@ void drs_staleness(const struct drs_plan *plan, bool piped, const struct drs_res
     }
     for (size_t i = 0; i <= progress->omissions.n; i++) {
         const char *text =
-            i == 0 ? state : describe(plan, piped, source->spec.pushed, &omissions[i - 1], arena);
+            i == 0 ? state : describe(plan, piped, &source->spec, &omissions[i - 1], arena);
         if (text != NULL) {
             *warnings = drs_grow(arena, *warnings, *n_warnings, sizeof text);
             (*warnings)[(*n_warnings)++] = chassis_arena_printf(

@@ -260,6 +260,19 @@ static int review_source(struct chassis_txn *txn, const struct drs_resource *sou
     return drs_debezium_check_keys(txn, source->number, keys, warnings, arena, err);
 }
 
+static char *choose_incident(const struct drs_resource *source,
+                             const struct drs_source_progress *progress, char *reported, char *loss,
+                             struct chassis_arena *arena)
+{
+    struct drs_value body;
+    if (reported[0] == '\0') {
+        return loss;
+    }
+    return has_kind(&source->spec, "Debezium", arena, &body)
+               ? drs_debezium_count_others(reported, source->spec.name, progress, arena)
+               : reported;
+}
+
 int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource, int64_t now_ms,
                     struct drs_warnings warnings, struct chassis_arena *arena,
                     DQ(Status) * *ret_status, struct chassis_error *err)
@@ -305,7 +318,7 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
                  chassis_view_str("its password is stored as plain text: name a secret instead"));
     }
     if (loss != NULL) {
-        status->incident = status->incident[0] != '\0' ? status->incident : loss;
+        status->incident = choose_incident(resource, &source, status->incident, loss, arena);
         drs_warn(&warnings, arena, chassis_view_str(loss));
     }
     status->state = chassis_arena_strdup(

@@ -1,6 +1,7 @@
 #include "drasi/resources/status_debezium.h"
 
 #include "base/utf8.h"
+#include "drasi/machine/omissions.h"
 #include "drasi/machine/read.h"
 
 enum { LABELS_MAX = 1024 };
@@ -10,8 +11,11 @@ char *drs_debezium_describe_lacks(const struct drs_source_progress *progress,
 {
     const struct drs_omission *all = progress->omissions.items;
     struct chassis_buf list = {0};
+    bool has_values = false, has_rows = false;
     for (size_t i = 0; i < progress->omissions.n; i++) {
         const char *comma = list.len != 0 ? ", " : "";
+        has_values = has_values || all[i].property.len != 0;
+        has_rows = has_rows || all[i].property.len == 0;
         if (all[i].property.len != 0) {
             chassis_buf_printf(&list, "%svalues of '%.*s' in '%.*s'", comma,
                                CHASSIS_VIEW_ARG(all[i].property), CHASSIS_VIEW_ARG(all[i].label));
@@ -23,13 +27,34 @@ char *drs_debezium_describe_lacks(const struct drs_source_progress *progress,
         return NULL;
     }
     struct chassis_view lacks = chassis_arena_take(arena, &list);
-    char *text = chassis_arena_printf(
-        arena,
-        "it may lack %.*s: remove the cause that the log names, and let Debezium take a whole "
-        "snapshot",
-        CHASSIS_VIEW_ARG(lacks));
+    char *text =
+        chassis_arena_printf(arena, "it may lack %.*s%s: " DRS_LACKS_REMEDY "%s",
+                             CHASSIS_VIEW_ARG(lacks), has_rows ? ", or have stale rows" : "",
+                             has_values ? ". If a key has changed in a table of PostgreSQL with "
+                                          "large values, give the table REPLICA IDENTITY FULL too"
+                                        : "");
     chassis_utf8_show(text, strlen(text) + 1);
     return text;
+}
+
+static bool quotes(const char *text, struct chassis_view word, struct chassis_arena *arena)
+{
+    return word.len == 0 ||
+           strstr(text, chassis_arena_printf(arena, "'%.*s'", CHASSIS_VIEW_ARG(word))) != NULL;
+}
+
+char *drs_debezium_count_others(char *incident, struct chassis_view source,
+                                const struct drs_source_progress *progress,
+                                struct chassis_arena *arena)
+{
+    const struct drs_omission *all = progress->omissions.items;
+    size_t n = 0;
+    for (size_t i = 0; i < progress->omissions.n; i++) {
+        n += !quotes(incident, all[i].label, arena) || !quotes(incident, all[i].property, arena);
+    }
+    return n == 0 ? incident
+                  : chassis_arena_printf(arena, "%s (and %zu more: see dctl sources get %.*s)",
+                                         incident, n, CHASSIS_VIEW_ARG(source));
 }
 
 /* A table may be empty. So a label without rows is suspect only while another one has no entry. */

@@ -14,5 +14,9 @@ char *drs_debezium_describe_lacks(const struct drs_source_progress *progress,
 int drs_debezium_check_keys(struct chassis_txn *txn, uint64_t source, struct drs_value keys,
                             struct drs_warnings *warnings, struct chassis_arena *arena,
                             struct chassis_error *err);
+/* Adds to an incident how many omissions it does not name, and where they are listed. */
+char *drs_debezium_count_others(char *incident, struct chassis_view source,
+                                const struct drs_source_progress *progress,
+                                struct chassis_arena *arena);
 
 #endif

@@ -93,10 +93,10 @@ def with_schema(payload, **fields):
             "payload": payload}
 
 
-def on_a_stream(running):
+def on_a_stream(running, *flags):
     """A Catalyst, a Drasi, and a function that publishes events to the stream `changes`."""
     broker, flag = catalyst(running)
-    rest = drasi.single(running, [flag])
+    rest = drasi.single(running, [flag, *flags])
     dctl_ok(broker.address, "streams", "create", "changes")
 
     def publish(*events, **attributes):
@@ -153,7 +153,7 @@ def envelopes_on_a_stream(running):
     publish(event("c", {"id": "e", "v": 1, "text": UNAVAILABLE}))
     shows(rest, "so is one that is unavailable in a new row", c=None, d=None, e=1)
     says(rest, "sources", "shop", "values of 'text' in 'orders' were not sent")
-    says(rest, "continuousQueries", "text", "has left out")
+    says(rest, "continuousQueries", "text", "may have left out values of 'text'")
     publish(event("d", before={"id": "e"}))
 
     bad = {"its 'op' is not": event("x", {"id": "d"}),
@@ -167,7 +167,8 @@ def envelopes_on_a_stream(running):
         texts = [e.attributes["deadreason"].ce_string for e in published(broker, "drasi.dead")]
         return [words for words in bad if any(words in text for text in texts)]
     becomes(reasons, list(bad), "each has its reason")
-    says(rest, "continuousQueries", "q", "dctl events consume drasi.dead --from earliest --until-end")
+    says(rest, "sources", "shop", "dctl events consume drasi.dead --from earliest --until-end")
+    says(rest, "continuousQueries", "q", "may have left out rows of 'orders'")
 
     changes = rest.status("sources", "shop")["changes"]
     rest.node.kill()
@@ -190,11 +191,11 @@ def a_snapshot_replaces_its_table(running):
         return rest.status("sources", "shop")["changes"], rest.status("continuousQueries", "q")["sequence"]
     changes, sequence = state()
     publish(*snapshot("first_in_data_collection", a=2))
-    wait_for("the first row", lambda: state()[0] == changes + 2)
+    wait_for("the first row", lambda: state()[0] == changes + 1)
     rest.node.kill()
     rest.node.start()
     publish(*snapshot("true", d=2))
-    wait_for("the second row", lambda: state()[0] == changes + 3)
+    wait_for("the second row", lambda: state()[0] == changes + 2)
     publish(*snapshot("last_in_data_collection", c=1))
     shows(rest, "the second one removes the row that it lacks", a=2, c=1, d=2)
     check(state()[1] == sequence + 1, "in one step, also across a kill")
@@ -209,22 +210,33 @@ def a_snapshot_replaces_its_table(running):
     rest.node.start()
     publish(*snapshot("first", "last", a=4, c=4))
     shows(rest, "so a snapshot removes nothing", a=4, c=4, d=2, x=9)
-    says(rest, "sources", "shop", "cannot replace its rows")
+    says(rest, "sources", "shop", "cannot replace its rows: another table has the same label")
+    says(rest, "continuousQueries", "q", "or have stale ones")
 
 
 def a_snapshot_may_be_partial(running):
-    _, rest, publish = on_a_stream(running)
+    _, rest, publish = on_a_stream(running, "--drasi.sources.timeout=2s")
     publish(*snapshot("first", "true", "last", a=1, b=1, c=1), *snapshot("first", "last", a=2, b=2))
     rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]})
     rest.query("q", ORDERS, ["shop"])
     shows(rest, "a snapshot with a filter looks like a whole one", a=2, b=2)
     says(rest, "sources", "shop", "has removed the rows of 'orders' that it lacks")
+    publish(*snapshot("last", a=3))
+    shows(rest, "but one of a single row removes none", a=3, b=2)
+    says(rest, "sources", "shop", "it has one row, and may have had a filter")
+    rest.node.stop()
+    rest.node.start()
+    says(rest, "sources", "shop", "or have stale rows")
+    says(rest, "continuousQueries", "q", "or have stale ones")
+    publish(*snapshot("first_in_data_collection", b=4))
+    shows(rest, "one that breaks off removes none either", a=3, b=4)
+    says(rest, "sources", "shop", "the snapshot of 'orders' has not ended")
 
     rest.source("shop", "Debezium", stream="changes", keys={"*": ["id"]}, snapshots="partial")
     rest.dctl("sources", "load", "shop")
-    shows(rest, "told so, a load brings the rows back", a=2, b=2, c=1)
+    shows(rest, "told so, a load brings the rows back", a=3, b=4, c=1)
     publish(*snapshot("first", "last", b=3, c=3))
-    shows(rest, "and no snapshot removes any", a=2, b=3, c=3)
+    shows(rest, "and no snapshot removes any", a=3, b=3, c=3)
     becomes(lambda: rest.status("sources", "shop").get("warnings") or [], [], "or is warned of")
 
 
@@ -270,7 +282,7 @@ def troubles_of_kafka(running):
     append(broker, "x", value=b"\0\0\0\0\1avro")
     rest.query("q", ORDERS, ["shop"])
     shows(rest, "TLS and a login", a=1)
-    says(rest, "sources", "shop", "topic 'later' does not exist yet")
+    says(rest, "sources", "shop", "topic 'later' does not exist yet. If its table has rows")
     says(rest, "sources", "shop", "not Avro")
 
     rest.node.stop()
@@ -377,9 +389,63 @@ def a_load_after_expiry_warns(running):
     becomes(lambda: "dropped" in warnings_of(rest), False, "ends the warning")
 
 
+def only_a_snapshot_that_ends_removes_rows(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running, ["--drasi.sources.timeout=3s"])
+    clock = itertools.count(1767225600000)
+
+    def send(*events, table="orders"):
+        for one in events:
+            one["source"] |= {"table": table, "ts_ms": one["source"].get("at") or next(clock)}
+            add(broker, {"id": one["after"]["id"]}, one, f"dbo.{table}")
+
+    def warns():
+        says(rest, "sources", "shop", "the snapshot of 'orders' has not ended")
+        says(rest, "continuousQueries", "q", "or have stale ones")
+
+    def is_silent():
+        becomes(lambda: (warnings_of(rest), rest.status("continuousQueries", "q")["warnings"]), ("", []),
+                "without a warning")
+    send(*snapshot("first", "true", "true", "last_in_data_collection", a=1, b=1, c=1, d=1))
+    send(*snapshot("last", l=1), table="lines")
+    rest.source("shop", "Debezium", brokers=[broker.url], topics=["dbo.orders", "dbo.lines"],
+                snapshots="whole")
+    rest.query("q", ORDERS, ["shop"])
+    send(*snapshot("first", "true", a=2, b=2))
+    shows(rest, "silence removes no row", a=2, b=2, c=1, d=1)
+    warns()
+    last = event("r", {"id": "c", "v": 2}, snapshot="last", at=next(clock))
+    send(last, last, event("u", {"id": "a", "v": 3}))
+    shows(rest, "a late last row does, and no more if it is repeated", a=3, b=2, c=2)
+    is_silent()
+
+    send(*snapshot("first_in_data_collection", a=4), event("u", {"id": "b", "v": 4}))
+    shows(rest, "a connector that goes on streaming removes no row", a=4, b=4, c=2)
+    warns()
+    send(*snapshot("last", a=5))
+    shows(rest, "nor does a last row behind that", a=5, b=4, c=2)
+    rest.dctl("sources", "load", "shop")
+    wait_for("the load", lambda: '"load":2' in rest.node.output())
+    rest.wait("sources", "shop")
+    says(rest, "sources", "shop", "it was interrupted")
+    shows(rest, "nor a load", a=5, b=4, c=2)
+    rest.node.stop()
+    send(*snapshot("last_in_data_collection", b=6))
+    rest.node.start()
+    shows(rest, "a snapshot of one row replaces the rows", b=6)
+    is_silent()
+    send(*snapshot("first", c=7))
+    shows(rest, "the only row of the first table has no last mark", b=6, c=7)
+    warns()
+    send(*snapshot("last", l=2), table="lines")
+    shows(rest, "so the end of the last table counts", c=7)
+    is_silent()
+    send(*snapshot("last", d=7))
+    shows(rest, "but a row that is only late removes none", c=7, d=7)
+
+
 def what_was_never_sent_is_reported(running):
     broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
-    tables, clock = ["orders", "young", "filtered", "compacted"], itertools.count(1767225600000)
+    tables, clock = ["orders", "young", "filtered", "compacted", "cut"], itertools.count(1767225600000)
 
     def change(op, key, table="orders", mark=None, **values):
         row = {"id": key, "v": 1, "text": None, **values}
@@ -388,14 +454,16 @@ def what_was_never_sent_is_reported(running):
 
     def send(*events):
         for one in events:
-            add(broker, {"id": (one["after"] or one["before"])["id"]}, one, f"dbo.{one['source']['table']}")
+            body = one.get("payload", one)
+            key = (body["after"] or body["before"])["id"]
+            add(broker, {"id": key}, one, f"dbo.{body['source']['table']}")
 
     def follow(**more):
         rest.source("shop", "Debezium", brokers=[broker.url], topics=[f"dbo.{t}" for t in tables],
                     snapshots="whole", **more)
 
     def snapshot_ends_it(v, keys="ab", op="r", **values):
-        says(rest, "continuousQueries", "q", "has left out")
+        says(rest, "continuousQueries", "q", "may have left out")
         marks = ["first", "last"][-len(keys):]
         send(*(change(op, key, mark=mark, v=v, **values) for key, mark in zip(keys, marks)))
         shows(rest, "a snapshot", **dict.fromkeys(keys, v))
@@ -403,8 +471,9 @@ def what_was_never_sent_is_reported(running):
                 "ends the warnings of source and query")
     repeated = [change(op, "a", "young") for op in "cud"]
     send(*repeated, *repeated[1:], change("r", "a", "filtered", "last"), change("u", "b", "filtered"),
-         change("u", "a", "compacted"), change("c", "a"), change("u", "a"))
-    broker.topics["dbo.compacted"].config = {"cleanup.policy": "compact"}
+         change("u", "a", "compacted"), change("r", "a", "cut", "first_in_data_collection"),
+         change("u", "b", "cut"), change("c", "a"), change("u", "a"))
+    broker.topics["dbo.compacted"].config = broker.topics["dbo.cut"].config = {"cleanup.policy": "compact"}
     follow(keys={"orders": ["id"]})
     rest.query("q", "MATCH (o:orders) WHERE o.text IS NULL RETURN o.id AS id, coalesce(o.more, o.v) AS v",
                ["shop"])
@@ -414,11 +483,13 @@ def what_was_never_sent_is_reported(running):
 
     send(change("d", "a"), change("d", "old"))
     says(rest, "sources", "shop", "table 'orders' has had no snapshot")
-    says(rest, "continuousQueries", "q", "has left out elements of 'orders'")
+    says(rest, "continuousQueries", "q", "may have left out rows of 'orders'")
+    check("drasi.dead" not in str(rest.status("continuousQueries", "q")["warnings"]), "no change is dead")
     check(rest.metric('drasi_omitted_total{source="shop"}') == 1, "the metric counts it")
     rest.node.stop()
     rest.node.start()
-    says(rest, "sources", "shop", "it may lack rows of 'orders'")
+    says(rest, "sources", "shop", "it may lack rows of 'orders', or have stale rows: let Debezium")
+    says(rest, "sources", "shop", "snapshot.mode=always")
     snapshot_ends_it(3, "a")
     send(change("u", "a", more=4))
     says(rest, "sources", "shop", "table 'orders' has the new column 'more'")
@@ -430,6 +501,19 @@ def what_was_never_sent_is_reported(running):
     send(change("d", "b"), change("c", "c", text=UNAVAILABLE))
     says(rest, "sources", "shop", "REPLICA IDENTITY FULL")
     snapshot_ends_it(7)
+
+    rest.node.stop()
+    send(with_schema(change("u", "a", more=8, first=1), v={"optional": False}, more={"default": 8},
+                     first={"optional": True}))
+    rest.node.start()
+    says(rest, "sources", "shop", "table 'orders' has the new column 'more'")
+    check("'v'" not in warnings_of(rest) and "'first'" not in warnings_of(rest),
+          "after a start, a column is new only if no row has it and it has a default")
+    send(change("u", "a", rank=1))
+    says(rest, "sources", "shop", "the new column 'rank'")
+    got = dctl_ok(rest.node.address, "-o", "json", "sources", "get", "shop").out
+    check("(and 1 more: see dctl sources get shop)" in got, "the incident counts the other")
+    snapshot_ends_it(9)
 
     follow(keys={"ordres": ["id"]})
     says(rest, "sources", "shop", "'keys' names the label 'ordres', which no row has")
@@ -454,7 +538,7 @@ def a_load_of_an_expired_stream_warns(running):
     check("dropped the events" in warnings_of(rest), "the warning stays for the other table")
     publish(event("r", {"id": "m"}, table="lines", snapshot="last"),
             event("d", before={"id": "m"}, table="lines"), event("u", {"id": "a", "v": 3}))
-    shows(rest, "a snapshot of one row removes no other row", a=3, d=2)
+    shows(rest, "a snapshot of one row comes when the table has another", a=3, d=2)
     check("dropped the events" in warnings_of(rest), "so the warning stays")
     publish(event("r", {"id": "l"}, table="lines", snapshot="last"))
     becomes(lambda: "dropped the events" in warnings_of(rest), False, "until it has the only row")
@@ -531,5 +615,6 @@ def ten_times_the_events(running):
 
 main(envelopes_on_a_stream, a_snapshot_replaces_its_table, a_snapshot_may_be_partial, troubles_of_kafka,
      compaction_during_a_stop, a_load_after_expiry_warns, a_load_of_an_expired_stream_warns,
-     what_was_never_sent_is_reported, timers_wait_behind_an_open_transaction,
+     only_a_snapshot_that_ends_removes_rows, what_was_never_sent_is_reported,
+     timers_wait_behind_an_open_transaction,
      a_clock_that_is_behind_is_reported, *[ten_times_the_events] * ALL)

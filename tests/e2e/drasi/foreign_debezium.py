@@ -136,6 +136,26 @@ def a_second_snapshot_replaces_the_rows(connect, shop):
     shop.is_silent()
 
 
+def a_snapshot_that_breaks_off_removes_nothing(connect, shop):
+    """A function in the snapshot's query stops it at one row, until the connector is gone."""
+    shop.db.sql("CREATE FUNCTION gate(id int) RETURNS bool LANGUAGE sql AS "
+                "'SELECT id <> 250 OR pg_sleep(600) IS NOT NULL'")
+    select = {"snapshot.select.statement.overrides": "public.orders", "snapshot.fetch.size": 10,
+              "snapshot.select.statement.overrides.public.orders":
+              "SELECT * FROM (SELECT * FROM orders ORDER BY id OFFSET 0) o WHERE gate(id)"}
+    usual = dict(shop.connector)
+    shop.snapshot_again(connect, "", **select, **{"snapshot.max.threads": 1})
+    says(shop.rest, "sources", shop.name, "the snapshot of 'orders' has not ended")
+    shop.agrees("", "a snapshot that stands still removes no row")
+    shop.db.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
+    shop.connector = usual | {"name": shop.connector["name"]}
+    shop.snapshot_again(connect, "DELETE FROM orders WHERE id = 251")
+    shop.agrees("", "the next one replaces the rows")
+    shop.db.sql("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "  # there are only ten
+                f"WHERE NOT active AND slot_name <> '{shop.connector['slot.name']}'")
+    shop.is_silent()
+
+
 def an_added_table_lacks_its_rows(connect, shop):
     shop.db.sql("CREATE TABLE added (id int PRIMARY KEY, v int); INSERT INTO added VALUES (1, 0), (2, 0)")
     connect.delete(shop.connector)
@@ -157,7 +177,7 @@ def a_snapshot_brings_what_was_not_sent(connect, shop):
     an_added_table_lacks_its_rows(connect, shop)
     shop.db.sql("UPDATE orders SET id = 600 WHERE id = 204")
     says(shop.rest, "sources", shop.name, "REPLICA IDENTITY FULL")
-    says(shop.rest, "continuousQueries", shop.name, "has left out values of 'note'")
+    says(shop.rest, "continuousQueries", shop.name, "may have left out values of 'note'")
     shop.db.sql("ALTER TABLE orders ADD rank int DEFAULT 3; UPDATE orders SET v = 7 WHERE id = 201")
     says(shop.rest, "sources", shop.name, "has the new column 'rank'")
     shop.snapshot_again(connect, "ALTER TABLE orders REPLICA IDENTITY FULL")
@@ -222,6 +242,8 @@ def postgres_and_mysql_are_followed(running, kafka):
     for shop in shops:
         a_second_snapshot_replaces_the_rows(connect, shop)
         a_load_after_expiry_says_so(connect, shop)
+    if ALL:  # it waits for drasi.sources.timeout
+        a_snapshot_that_breaks_off_removes_nothing(connect, shops[0])
     a_snapshot_brings_what_was_not_sent(connect, shops[0])
     text_keys_need_keys(connect, shops[0])
     if ALL:

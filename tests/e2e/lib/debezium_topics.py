@@ -72,7 +72,8 @@ def tables_in_topics_of_kafka(running, kafka):
     shows(rest, "a row keeps its id when the other one goes", "items", b=6)
 
     orders.send(*((0, {"id": "b"}, e) for e in snapshot("first", b=2)))
-    shows(rest, "a snapshot whose last mark does not come ends after the timeout", "orders", b=2)
+    shows(rest, "a snapshot whose last mark does not come removes nothing", "orders", a=1, b=2)
+    says(rest, "sources", "shop", "has not ended")
 
 
 def timers_wait_for_all_partitions(running, kafka):

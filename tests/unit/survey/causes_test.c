@@ -251,7 +251,7 @@ static void a_job_that_has_ended_is_no_instance(void **state)
 
 static void sources_fail_or_drop_changes(void **state)
 {
-    struct survey_connector c = {"source", "bills", true, "no connection"};
+    struct survey_connector c = {"source", "bills", true, "no connection", false};
     w.facts.dead_change_ns = NOW - DAY;
     assert_found("");
     w.facts.dead_change_ns = NOW - HOUR;
@@ -261,11 +261,14 @@ static void sources_fail_or_drop_changes(void **state)
     assert_found("dead-changes source-failing/bills");
     c.failing = false;
     assert_found("instance-degraded/shop/p1 source-incident/bills");
+    c.is_debezium = true;
+    assert_found("instance-degraded/shop/p1 source-incident/bills");
+    assert_contains(report.findings[1].advice, "snapshot.mode=always");
 }
 
 static void timers_that_wait_for_a_failing_source_are_one_finding(void **state)
 {
-    struct survey_connector c = {"source", "bills", true, "no connection"};
+    struct survey_connector c = {"source", "bills", true, "no connection", false};
     w.facts.connectors = &c;
     w.facts.n_connectors = 1;
     w.clusters[w.facts.n_clusters++] = (struct survey_cluster){"drasi", "n2", w.nodes, 3};

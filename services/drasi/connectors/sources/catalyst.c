@@ -46,6 +46,7 @@ struct source {
     uint64_t probe_ms; /* no probe begins earlier */
     enum { PROBE_NONE, PROBE_OPEN, PROBE_FOUND, PROBE_EMPTY } probe;
     bool has_envelopes;
+    uint64_t checked_ms; /* when the snapshots were; monotonic */
     struct drs_debezium debezium;
     struct drs_sites sites;
     struct drs_outages outages;
@@ -234,23 +235,37 @@ static int close_gap(struct source *s, const struct drs_feed_change *change,
     return MIN(rc, 0);
 }
 
-/* A stream has one order, so the next event of any table ends a snapshot that lacks its last mark. */
+/* A stream has one order. So queries need not wait for a snapshot that a streamed change of any table
+ * has overtaken. `take` does the same behind the last row of all tables. */
 static int add_envelope(struct source *s, struct drs_feed_change change,
                         struct chassis_arena *arena, struct chassis_error *err)
 {
-    enum drs_snapshot_mark mark = s->debezium.last.snapshot;
-    if (mark == DRS_SNAPSHOT_NONE && change.problem == NULL) {
-        drs_debezium_end_snapshots(&s->debezium);
+    const struct drs_envelope_facts *facts = &s->debezium.last;
+    if (facts->snapshot == DRS_SNAPSHOT_NONE && change.problem == NULL) {
+        CHASSIS_TRY(drs_snapshots_pause(&s->debezium.snapshots, err));
     }
     s->debezium.lacks.has_history = s->feed.loading && state_at(s, GAP_LAST) == 0;
-    int rc = close_gap(s, &change, err);
+    CHASSIS_TRY(close_gap(s, &change, err));
+    return drs_debezium_add(&s->debezium, change, true, arena, err);
+}
+
+static void check_snapshots(void *data)
+{
+    struct source *s = data;
+    struct chassis_error err = {0};
+    uint64_t now_ms = drs_connector_now_ms();
+    if (s->remote.ended ||
+        now_ms < s->checked_ms + s->feed.connector->options->sources_timeout_ms) {
+        return;
+    }
+    s->checked_ms = now_ms;
+    int rc = drs_snapshots_check(&s->debezium.snapshots, &err);
     if (rc == 0) {
-        rc = drs_debezium_add(&s->debezium, change, true, arena, err);
+        rc = drs_feed_commit(&s->feed, false, &err);
     }
-    if (mark == DRS_SNAPSHOT_LAST) {
-        drs_debezium_end_snapshots(&s->debezium);
+    if (rc != 0) {
+        drs_remote_end(&s->remote, rc, err.text);
     }
-    return rc;
 }
 
 static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chassis_error *err)
@@ -297,7 +312,9 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
     mark_read(s, delivery->sequence, delivery->event);
     drs_feed_end_set(&s->feed);
     chassis_arena_fini(&arena);
-    return rc;
+    const struct drs_envelope_facts *facts = &s->debezium.last;
+    bool ends_tables = facts->snapshot == DRS_SNAPSHOT_LAST && facts->is_outermost;
+    return rc == 0 && ends_tables ? drs_snapshots_pause(&s->debezium.snapshots, err) : rc;
 }
 
 static void warn_of_gap(struct source *s)
@@ -307,7 +324,7 @@ static void warn_of_gap(struct source *s)
         snprintf(text, sizeof text,
                  "stream '%s' dropped the events %" PRIu64 " to %" PRIu64 " unread%s", s->stream,
                  state_at(s, GAP_FIRST), state_at(s, GAP_LAST),
-                 s->has_envelopes ? DRS_DEBEZIUM_GAP_ADVICE " of all tables" : "");
+                 s->has_envelopes ? DRS_DEBEZIUM_GAP_ADVICE " for all tables" : "");
     }
     drs_connector_report_gap(s->feed.connector, text);
 }
@@ -478,6 +495,8 @@ static int follow(struct source *s, struct chassis_error *err)
 {
     static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
     s->watermark = (struct drs_watermark){&s->feed, &log_ops, .data = s, .checks_times = true};
+    s->watermark.tick = s->has_envelopes ? check_snapshots : NULL;
+    s->checked_ms = drs_connector_now_ms();
     s->feed.ordered = true;
     chassis_os_call(s->remote.executor, subscribe, s);
     int rc = drs_watermark_wait(&s->watermark, &s->remote, err);
@@ -530,6 +549,9 @@ static int run(struct source *s, const EVENTS(Stream) * stream, struct chassis_e
     chassis_buf_fini(&origin);
     s->settings.has_decimals = drs_feed_can_hold(&s->feed);
     rc = rc == 0 && s->feed.loaded ? was_rewound(s, stream, err) : rc;
+    if (rc == 0 && s->has_envelopes) {
+        rc = drs_debezium_resume(&s->debezium, err);
+    }
     if (rc == 1 || (rc == 0 && !s->feed.loaded)) {
         chassis_buf_clear(&s->feed.state);
         chassis_buf_append(&s->feed.state, (uint64_t[HOLES]){0}, sizeof(uint64_t[HOLES]));

@@ -18,6 +18,7 @@ void drs_debezium_init(struct drs_debezium *d, struct drs_connector *c, struct d
     drs_json_print(drs_value_get(c->properties, "fullNames"), &json);
     *d = (struct drs_debezium){.connector = c, .feed = feed};
     d->lacks = (struct drs_lacks){feed, .start_ns = drs_watermark_now_ms(c) * 1000000};
+    d->snapshots.feed = feed;
     snprintf(d->origin, sizeof d->origin, "%016" PRIx64, chassis_fnv1a(json.data, json.len));
     chassis_buf_fini(&json);
     feed->mirrors = feed->replays = true;
@@ -26,7 +27,7 @@ void drs_debezium_init(struct drs_debezium *d, struct drs_connector *c, struct d
 void drs_debezium_fini(struct drs_debezium *d)
 {
     chassis_buf_fini(&d->labels);
-    chassis_buf_fini(&d->replacing);
+    drs_snapshots_fini(&d->snapshots);
     chassis_buf_fini(&d->renewed);
     drs_lacks_fini(&d->lacks);
     free(d->pending);
@@ -177,85 +178,24 @@ bool drs_debezium_begins_snapshot(const struct drs_debezium *d)
     return d->last.snapshot == DRS_SNAPSHOT_FIRST && !d->last.routed && has_whole_snapshots(d);
 }
 
-/* Returns the length of the list if the label is not in it. */
-static size_t find_label(const struct chassis_buf *list, struct chassis_view label)
+int drs_debezium_resume(struct drs_debezium *d, struct chassis_error *err)
 {
-    uint64_t name = hash_of(label);
-    size_t at = 0;
-    while (at < list->len && chassis_get_le64(list->data + at) != name) {
-        at += 8;
-    }
-    return at;
+    return d->feed->loaded && has_whole_snapshots(d) ? drs_snapshots_resume(&d->snapshots, err) : 0;
 }
 
-static void set_replacing(struct drs_debezium *d, const char *label, bool on)
+/* Why no snapshot can replace the rows of the last event's table, with the remedy; or NULL. */
+static const char *find_obstacle(const struct drs_debezium *d, bool ordered)
 {
-    struct chassis_buf *list = &d->replacing;
-    size_t at = find_label(list, chassis_view_str(label));
-    if (on && at == list->len) {
-        chassis_buf_append_le64(list, hash_of(chassis_view_str(label)));
-    } else if (!on && at != list->len) {
-        list->len -= 8;
-        memmove(list->data + at, list->data + list->len, 8);
+    if (d->shares_labels) {
+        return DRS_SHARED_LABEL;
     }
-    d->feed->holding = list->len != 0;
-}
-
-void drs_debezium_end_snapshots(struct drs_debezium *d)
-{
-    chassis_buf_clear(&d->replacing);
-    d->feed->holding = false;
-}
-
-struct census {
-    struct chassis_view prefix; /* of the ids of one table's rows */
-    bool any, foreign;
-};
-
-static bool count_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
-{
-    struct census *c = data;
-    c->any = true;
-    c->foreign = !chassis_view_starts_with(node->id, c->prefix);
-    return !c->foreign;
-}
-
-/* Truncates the label at the first row of its table's snapshot, unless it has rows of another table.
- * Queries hold their events until the last row, so they see only the differences.
- *
- * A snapshot with a filter, or of one shard, has the same marks as a whole one. So the status warns,
- * unless the property `snapshots` says which they are. */
-static int begin_snapshot(struct drs_debezium *d, const struct drs_feed_change *first,
-                          struct chassis_error *err)
-{
-    const uint8_t *colon = memchr(first->id.data, ':', first->id.len);
-    if (colon == NULL) {
-        return 0;
+    if (!ordered) {
+        return "its topic has several partitions. Stop the connector, delete the topic, "
+               "and " DRS_LACKS_REMEDY;
     }
-    struct census census = {.prefix =
-                                chassis_view(first->id.data, (size_t)(colon - first->id.data) + 1)};
-    int rc = drs_feed_scan(d->feed, first->label, count_row, &census, err);
-    if (rc != 0 || !census.any || census.foreign) {
-        return rc;
-    }
-    chassis_log_info(d->connector->log, "a snapshot replaces the rows of a table",
-                     chassis_f_str("label", first->label));
-    if (drs_property(d->connector, "snapshots")[0] == '\0') {
-        drs_connector_warn(d->connector,
-                           "a snapshot has removed the rows of '%s' that it lacks, if any. If it "
-                           "had a filter, set 'snapshots' to partial and load the source; else set "
-                           "it to whole",
-                           first->label);
-    }
-    set_replacing(d, first->label, true);
-    struct drs_feed_change truncation = {
-        .truncate = true, .label = first->label, .time_ns = first->time_ns};
-    rc = drs_feed_add(d->feed, &truncation, err);
-    if (rc != 0) {
-        return rc;
-    }
-    drs_feed_end_set(d->feed);
-    return drs_feed_commit(d->feed, false, err); /* within the hold, however soon that ends */
+    return d->last.routed && d->last.by_message_key
+               ? "its topic may have other tables too. Name the columns of its key in 'keys'"
+               : NULL;
 }
 
 /* A row that is stored already shows that its snapshot is not the first. */
@@ -263,67 +203,11 @@ static int warn_of_snapshot(struct drs_debezium *d, const struct drs_feed_change
                             struct chassis_error *err)
 {
     uint64_t label;
-    if (d->feed->loading ||
-        find_label(&d->replacing, chassis_view_str(row->label)) != d->replacing.len) {
-        return 0;
-    }
-    int rc = label_at(d, row->id, &label, err);
-    if (rc == 0 && label != 0) {
-        drs_connector_warn(d->connector,
-                           "a new snapshot of '%s' cannot replace its rows, so those that it lacks "
-                           "stay: rows may be stale",
-                           row->label);
-    }
-    return rc;
-}
-
-static int before_row(struct drs_debezium *d, const struct drs_feed_change *row, bool ordered,
-                      struct chassis_error *err)
-{
-    enum drs_snapshot_mark mark = d->last.snapshot;
-    if (mark == DRS_SNAPSHOT_NONE) {
-        set_replacing(d, row->label, false);
-        return 0;
-    }
-    bool shares_ids = d->last.routed && d->last.by_message_key;
-    if (mark == DRS_SNAPSHOT_FIRST && ordered && !shares_ids && !d->shares_labels) {
-        return begin_snapshot(d, row, err);
-    }
-    if (!d->feed->loading && drs_feed_resumes_hold(d->feed)) {
-        set_replacing(d, row->label, true);
-    }
-    return 0;
+    CHASSIS_TRY(label_at(d, row->id, &label, err));
+    return label != 0 ? drs_snapshots_warn(&d->snapshots, row->label, err) : 0;
 }
 
 /* --- what the source lacks --- */
-
-struct sole_row {
-    struct chassis_view id;
-    bool has_others;
-};
-
-static bool compare_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
-{
-    struct sole_row *row = data;
-    row->has_others = !chassis_view_eq(node->id, row->id);
-    return !row->has_others;
-}
-
-/* A truncation or a whole snapshot makes up for all that its table lacks. The only row of a table is
- * marked as its last. */
-static int end_omissions(struct drs_debezium *d, const struct drs_feed_change *change,
-                         struct chassis_error *err)
-{
-    bool whole = has_whole_snapshots(d) && !d->shares_labels;
-    struct sole_row row = {change->id, .has_others = true};
-    if (whole && d->last.snapshot == DRS_SNAPSHOT_LAST) {
-        row.has_others = false;
-        CHASSIS_TRY(drs_feed_scan(d->feed, change->label, compare_row, &row, err));
-    }
-    bool renews =
-        change->truncate || (whole && d->last.snapshot == DRS_SNAPSHOT_FIRST) || !row.has_others;
-    return renews ? drs_feed_end_omissions(d->feed, change, err) : 0;
-}
 
 /* With partial snapshots, rows are meant to be missing, and nothing would end a warning. */
 static int look_for_lacks(struct drs_debezium *d, const struct drs_feed_change *change,
@@ -371,18 +255,21 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
 {
     const struct drs_envelope_facts *facts = &d->last;
     bool is_row = change.label[0] != '\0' && change.id.len != 0;
-    bool may_replace = is_row && has_whole_snapshots(d);
-    if (is_row || change.truncate) {
-        CHASSIS_TRY(end_omissions(d, &change, err));
+    bool has_snapshots = change.label[0] != '\0' && has_whole_snapshots(d);
+    int suspect = has_snapshots ? drs_snapshots_before(&d->snapshots, &change, facts,
+                                                       find_obstacle(d, ordered), err)
+                                : 0;
+    if (suspect < 0) {
+        return suspect;
     }
-    if (may_replace) {
-        CHASSIS_TRY(before_row(d, &change, ordered, err));
+    if (change.truncate) {
+        CHASSIS_TRY(drs_feed_end_omissions(d->feed, &change, err));
     }
     CHASSIS_TRY(prepare_pending(d, err));
     if (facts->by_message_key && is_row) {
         CHASSIS_TRY(choose_id(d, &change, arena, err));
     }
-    if (may_replace && facts->snapshot != DRS_SNAPSHOT_NONE) {
+    if (suspect != 0 && is_row) {
         CHASSIS_TRY(warn_of_snapshot(d, &change, err));
     }
     if (is_row || change.truncate) {
@@ -393,8 +280,8 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
     if (change.id.len != 0) {
         note_pending(d, &change);
     }
-    if (facts->snapshot == DRS_SNAPSHOT_LAST) {
-        set_replacing(d, change.label, false);
+    if (has_snapshots) {
+        drs_snapshots_after(&d->snapshots, &change, facts);
     }
     return 0;
 }
@@ -404,6 +291,30 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
 void drs_debezium_note_gap(struct drs_debezium *d)
 {
     chassis_buf_clear(&d->renewed);
+    drs_snapshots_forget(&d->snapshots);
+}
+
+/* Returns the length of the list if the label is not in it. */
+static size_t find_label(const struct chassis_buf *list, struct chassis_view label)
+{
+    uint64_t name = hash_of(label);
+    size_t at = 0;
+    while (at < list->len && chassis_get_le64(list->data + at) != name) {
+        at += 8;
+    }
+    return at;
+}
+
+struct sole_row {
+    struct chassis_view id;
+    bool has_others;
+};
+
+static bool compare_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    struct sole_row *row = data;
+    row->has_others = !chassis_view_eq(node->id, row->id);
+    return !row->has_others;
 }
 
 struct renewal {
@@ -438,7 +349,7 @@ static int find_table_without_snapshot(struct chassis_txn *txn, void *data,
 }
 
 /* A table's only row is marked as its last. Such a mark counts only behind a first one, because the gap
- * may have taken the beginning of its snapshot. It removes no rows, so it counts only if the source has
+ * may have taken the beginning of its snapshot. It may remove no rows, so it counts only if the source has
  * no other row of the table. A truncation may have emptied the last table. */
 int drs_debezium_check_gap(struct drs_debezium *d, const struct drs_feed_change *change,
                            struct chassis_error *err)

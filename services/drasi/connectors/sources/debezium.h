@@ -6,6 +6,7 @@
 #define DRS_SOURCES_DEBEZIUM_H
 
 #include "drasi/connectors/sources/lacks.h"
+#include "drasi/connectors/sources/snapshots.h"
 
 /* Follows a warning of events that were dropped unread. */
 #define DRS_DEBEZIUM_GAP_ADVICE ", so rows may be missing or stale: " DRS_LACKS_REMEDY
@@ -17,12 +18,12 @@ struct drs_debezium {
     char origin[17];                /* of the properties that labels and ids depend on */
     struct drs_envelope_facts last; /* of the event that was read last */
     struct drs_lacks lacks;
+    struct drs_snapshots snapshots;
 
     /* Private. */
-    struct chassis_buf labels;      /* the hashes of each label and of its database */
-    bool shares_labels;             /* tables of two databases have one */
-    struct chassis_buf replacing;   /* the hashes of the labels whose snapshots are being read */
-    struct chassis_buf renewed;     /* the same of those with a snapshot since the last gap */
+    struct chassis_buf labels;  /* the hashes of each label and of its database */
+    bool shares_labels;         /* tables of two databases have one */
+    struct chassis_buf renewed; /* the hashes of the labels with a snapshot since the last gap */
     struct drs_pending_id *pending; /* the ids of the changes that the feed has not stored yet */
     size_t n_pending;
 };
@@ -30,6 +31,8 @@ struct drs_debezium {
 /* Before the feed is opened. */
 void drs_debezium_init(struct drs_debezium *d, struct drs_connector *c, struct drs_feed *feed);
 void drs_debezium_fini(struct drs_debezium *d);
+/* After the feed was opened. */
+int drs_debezium_resume(struct drs_debezium *d, struct chassis_error *err);
 /* As drs_envelope_read. It warns when tables of two databases share a label. */
 bool drs_debezium_read(struct drs_debezium *d, const struct drs_envelope *envelope,
                        struct chassis_arena *arena, struct drs_feed_change *ret_change);
@@ -46,7 +49,5 @@ void drs_debezium_note_gap(struct drs_debezium *d);
  * snapshot since the gap. */
 int drs_debezium_check_gap(struct drs_debezium *d, const struct drs_feed_change *change,
                            struct chassis_error *err);
-/* No more rows of a snapshot are expected. The next commit shows queries the result. */
-void drs_debezium_end_snapshots(struct drs_debezium *d);
 
 #endif

@@ -223,6 +223,7 @@ static const char *read_row(struct reading *r)
     r->facts.unsent = DRS_NEW(r->arena, struct chassis_view, after.map.count);
     r->facts.before = before.type == DRS_MAP ? before.map : (struct drs_map){0};
     r->facts.after = after.map;
+    r->facts.schemas = schemas;
     for (size_t i = 0; i < after.map.count; i++) {
         struct drs_entry entry = after.map.entries[i];
         bool known = true;
@@ -263,6 +264,8 @@ static const char *read_change(struct reading *r, struct chassis_view op,
     }
     problem = identify(r);
     r->facts.snapshot = mark_of(r);
+    r->facts.is_outermost =
+        is_among(source_text(r, "snapshot", "iodebeziumsnapshot"), "first last");
     /* Debezium's ReadToInsertEvent makes a `c` of each `r`, and leaves the mark. */
     r->facts.is_read = op.data[0] == 'r' || r->facts.snapshot != DRS_SNAPSHOT_NONE;
     r->facts.routed =

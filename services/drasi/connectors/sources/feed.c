@@ -223,11 +223,11 @@ static void take_dropped(struct drs_feed *f, size_t i, struct chassis_arena *are
     struct chassis_view label = e.labels.items[0];
     struct drs_feed_change dead = {
         .id = e.id, .label = chassis_arena_text(arena, label), .properties = e.properties};
-    publish_dead(f, &dead,
-                 f->replays && !f->entries[i].write.replace
-                     ? "the update lacks values, and there is no element that has them: "
-                       "let Debezium take a whole snapshot"
-                     : "the element has or had more than 64 KiB");
+    publish_dead(
+        f, &dead,
+        f->replays && !f->entries[i].write.replace
+            ? "the update lacks values, and there is no element that has them: " DRS_LACKS_REMEDY
+            : "the element has or had more than 64 KiB");
 }
 
 static void take_result(struct drs_feed *f, struct chassis_view encoded)

@@ -12,6 +12,7 @@ enum { TABLES_MAX = 1024, COLUMNS_MAX = 4096 };
 struct drs_known_table {
     uint64_t label;             /* a hash */
     bool may_have_snapshot;     /* then a filter explains an unknown row */
+    bool had_rows;              /* of an earlier run, whose columns are not known */
     int64_t newest_ns;          /* Debezium repeats only events that are no newer */
     uint64_t shape;             /* the sum of the hashes of its last row's columns */
     struct chassis_buf columns; /* the hashes of all that it has had */
@@ -67,8 +68,8 @@ static int find_table(struct drs_lacks *lacks, const char *label,
         if (!lacks->feed->loading) {
             CHASSIS_TRY(replica_store_read(c->consensus, find_row, &probe, err));
         }
-        lacks->tables[lacks->n_tables++] =
-            (struct drs_known_table){hash, .may_have_snapshot = probe.has_rows};
+        lacks->tables[lacks->n_tables++] = (struct drs_known_table){
+            hash, .may_have_snapshot = probe.has_rows, .had_rows = probe.has_rows};
     }
     *ret_table = i < TABLES_MAX ? &lacks->tables[i] : NULL;
     return 0;
@@ -100,6 +101,58 @@ static void warn_of_column(struct drs_feed *feed, const char *label, struct chas
                                     "its values: " DRS_LACKS_REMEDY,
                                     label, CHASSIS_VIEW_ARG(column));
     }
+}
+
+struct suspects {
+    struct chassis_view id; /* of the row that changes */
+    struct chassis_view *columns;
+    size_t n;
+    bool has_others;
+};
+
+static bool clear_suspects(void *data, const struct drs_element *node, struct chassis_arena *arena)
+{
+    struct suspects *s = data;
+    s->has_others = s->has_others || !chassis_view_eq(node->id, s->id);
+    for (size_t i = s->n; i-- > 0;) {
+        if (drs_map_get(node->properties, s->columns[i]).type != DRS_NULL) {
+            s->columns[i] = s->columns[--s->n];
+        }
+    }
+    return s->n != 0;
+}
+
+/* Whether the event shows that the column had a value in the rows that are stored. */
+static bool had_value(const struct drs_envelope_facts *facts, struct chassis_view column)
+{
+    if (facts->before.count == facts->after.count) {
+        return drs_map_get(facts->before, column).type != DRS_NULL;
+    }
+    struct drs_value schema = drs_map_get(facts->schemas, column);
+    struct drs_value optional = drs_value_get(schema, "optional");
+    return drs_value_get(schema, "default").type != DRS_NULL ||
+           (optional.type == DRS_BOOLEAN && !drs_is_true(optional));
+}
+
+/* At a table's first event after a start. Stored rows have no nulls, so a column that none of them has
+ * is new only if it must have had values. As a rule, the first row ends the search. */
+static int compare_stored_rows(struct drs_feed *feed, const struct drs_feed_change *change,
+                               const struct drs_envelope_facts *facts, struct chassis_error *err)
+{
+    struct drs_map row = change->properties;
+    struct suspects s = {change->id,
+                         .columns = chassis_base_alloc((row.count + 1) * sizeof *s.columns)};
+    for (size_t i = 0; i < row.count; i++) {
+        if (row.entries[i].value.type != DRS_NULL && had_value(facts, row.entries[i].key)) {
+            s.columns[s.n++] = row.entries[i].key;
+        }
+    }
+    int rc = s.n != 0 ? drs_feed_scan(feed, change->label, clear_suspects, &s, err) : 0;
+    for (size_t i = 0; rc == 0 && s.has_others && i < s.n; i++) {
+        warn_of_column(feed, change->label, s.columns[i]);
+    }
+    free(s.columns);
+    return rc;
 }
 
 /* A column without a default is null in older rows, which is what queries see. The first row with the
@@ -140,7 +193,11 @@ int drs_lacks_observe(struct drs_lacks *lacks, const struct drs_feed_change *cha
     if (change->truncate) {
         chassis_buf_clear(&table->columns);
         table->shape = 0;
+        table->had_rows = false;
         return 0;
+    }
+    if (facts->after.count != 0 && table->columns.len == 0 && table->had_rows && is_news) {
+        CHASSIS_TRY(compare_stored_rows(lacks->feed, change, facts, err));
     }
     if (facts->after.count != 0) {
         compare_columns(lacks, table, change->label, facts, is_news);

@@ -2,15 +2,14 @@
  * connector, and those of a column that was added to a table.
  *
  * It records them as omissions of the feed, so the warnings outlast a restart. What it knows of a
- * table does not. In doubt it is silent.
+ * table does not: it then asks the stored rows. In doubt it is silent.
  * Threads: one at a time.
  */
 #ifndef DRS_SOURCES_LACKS_H
 #define DRS_SOURCES_LACKS_H
 
 #include "drasi/connectors/sources/envelope.h"
-
-#define DRS_LACKS_REMEDY "let Debezium take a whole snapshot"
+#include "drasi/machine/omissions.h"
 
 /* Zeroed, it can be finished. */
 struct drs_lacks {

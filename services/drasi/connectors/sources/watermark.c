@@ -137,8 +137,11 @@ int drs_watermark_wait(struct drs_watermark *w, struct drs_remote *remote,
         if (rc != 0) {
             return rc;
         }
-        if (drs_connector_wait(remote->connector, -1, 0, w->asked_ms != 0 ? POLL_MS : idle_ms) <
-            0) {
+        if (w->tick != NULL) {
+            chassis_os_call(w->executor, w->tick, w->data);
+        }
+        if (!remote->ended && drs_connector_wait(remote->connector, -1, 0,
+                                                 w->asked_ms != 0 ? POLL_MS : idle_ms) < 0) {
             return CHASSIS_CANCELLED;
         }
     }

@@ -25,6 +25,8 @@ struct drs_watermark {
     const struct drs_log_ops *ops;
     void *data;
     bool checks_times; /* once it has had timers, it asks every 2 s also without a request */
+    /* Optional, with `checks_times`. drs_watermark_wait runs it on the executor at least every 2 s. */
+    void (*tick)(void *data);
 
     struct chassis_executor *executor;
     int64_t asking_ms;    /* T, for `ask_end` */
