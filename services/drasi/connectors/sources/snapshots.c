@@ -105,6 +105,38 @@ static void open_table(struct drs_snapshot *t, uint64_t stamp)
     t->may_be_whole = t->is_paused = t->has_dead = false;
 }
 
+static void resume_table(struct drs_snapshots *s, const char *label, uint64_t stamp)
+{
+    struct drs_snapshot *t = find_table(s, label);
+    if (t != NULL) {
+        open_table(t, stamp);
+        set_hold(s, t, true);
+        s->has_resumed = true;
+    }
+}
+
+/* An older leader truncated the label within the hold. That cannot be taken back, so a snapshot that
+ * does not go on must at least warn. */
+static int resume_truncated(struct chassis_txn *txn, struct drs_snapshots *s,
+                            struct chassis_arena *arena, struct chassis_error *err)
+{
+    uint64_t source = s->feed->connector->spec.id;
+    struct chassis_buf label = {0};
+    int rc = drs_read_next_label(txn, source, &label, err);
+    while (rc == 0 && label.len != 0) {
+        uint64_t swept = 0;
+        rc = drs_read_sweep(txn, source, chassis_buf_view(&label), &swept, err);
+        if (swept != 0) {
+            resume_table(s, chassis_arena_text(arena, chassis_buf_view(&label)), 0);
+        }
+        if (rc == 0) {
+            rc = drs_read_next_label(txn, source, &label, err);
+        }
+    }
+    chassis_buf_fini(&label);
+    return rc;
+}
+
 static int read_waits(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct drs_snapshots *s = data;
@@ -116,12 +148,12 @@ static int read_waits(struct chassis_txn *txn, void *data, struct chassis_error 
     for (size_t i = 0; rc == 0 && i < progress.waits.n; i++) {
         char *rest;
         uint64_t stamp = strtoull(chassis_arena_text(&arena, waits[i].label), &rest, 10);
-        struct drs_snapshot *t = stamp != 0 && rest[0] == ' ' ? find_table(s, rest + 1) : NULL;
-        if (t != NULL) {
-            open_table(t, stamp);
-            set_hold(s, t, true);
-            s->has_resumed = true;
+        if (stamp != 0 && rest[0] == ' ') {
+            resume_table(s, rest + 1, stamp);
         }
+    }
+    if (rc == 0 && progress.held && !s->has_resumed) {
+        rc = resume_truncated(txn, s, &arena, err);
     }
     chassis_arena_fini(&arena);
     return rc;
@@ -499,7 +531,7 @@ int drs_snapshots_before(struct drs_snapshots *s, const struct drs_feed_change *
         CHASSIS_TRY(drs_feed_commit(s->feed, false, err));
     }
     if (t->phase != OPEN && mark != DRS_SNAPSHOT_FIRST && !s->has_resumed && !s->feed->loading &&
-        drs_feed_resumes_hold(s->feed)) { /* an older leader has truncated the label */
+        drs_feed_resumes_hold(s->feed)) { /* its wait was not stored */
         open_table(t, 0);
         set_hold(s, t, true);
     }
