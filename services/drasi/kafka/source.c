@@ -397,20 +397,26 @@ static int follow(struct source *s, struct chassis_error *err)
     return rc;
 }
 
+/* The caller closes what this has opened, also after a failure. */
+static int open_and_follow(struct source *s, struct chassis_error *err)
+{
+    CHASSIS_TRY(drs_feed_open(&s->feed, s->connector, s->debezium.origin, err));
+    CHASSIS_TRY(drs_debezium_resume(&s->debezium, err));
+    CHASSIS_TRY(kafka_open(&s->client, s->connector, err));
+    CHASSIS_TRY(check_topics(s, err));
+    CHASSIS_TRY(kafka_offsets(&s->client, false, s->begins, err));
+    CHASSIS_TRY(kafka_offsets(&s->client, true, s->ends, err));
+    CHASSIS_TRY(start(s, err));
+    return follow(s, err);
+}
+
 /* Returns 0 if it has to begin again. */
 static int run(struct drs_connector *c, struct chassis_error *err)
 {
     struct source *s = chassis_base_zalloc(sizeof *s);
     s->connector = c;
     drs_debezium_init(&s->debezium, c, &s->feed);
-    int rc = drs_feed_open(&s->feed, c, s->debezium.origin, err);
-    rc = rc == 0 ? drs_debezium_resume(&s->debezium, err) : rc;
-    rc = rc == 0 ? kafka_open(&s->client, c, err) : rc;
-    rc = rc == 0 ? check_topics(s, err) : rc;
-    rc = rc == 0 ? kafka_offsets(&s->client, false, s->begins, err) : rc;
-    rc = rc == 0 ? kafka_offsets(&s->client, true, s->ends, err) : rc;
-    rc = rc == 0 ? start(s, err) : rc;
-    rc = rc == 0 ? follow(s, err) : rc;
+    int rc = open_and_follow(s, err);
     kafka_close(&s->client);
     drs_feed_close(&s->feed);
     drs_debezium_fini(&s->debezium);
