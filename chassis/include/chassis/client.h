@@ -80,9 +80,9 @@ struct chassis_client_options {
     void *token_data;
     const char *cluster_secret_file; /* prove operator rights with it; NULL = do not */
     /* While calls are open, a connection that was silent for this long is pinged. Without an answer
-     * in 5 s its calls end with CHASSIS_UNAVAILABLE. 0 = CHASSIS_KEEPALIVE_MS for registered names,
-     * 330,000 for addresses: other gRPC servers close a connection that pings more often than every
-     * 5 minutes. */
+     * in 5 s its calls end with CHASSIS_UNAVAILABLE. 0 = CHASSIS_KEEPALIVE_MS for registered
+     * instances that run the chassis, and 330,000 for other programs and for addresses: other gRPC
+     * servers close a connection that pings more often than every 5 minutes. */
     uint32_t keepalive_ms;
     /* Without `tls`: PEM file of the authorities for https:// endpoints; NULL = the system's. */
     const char *ca;
