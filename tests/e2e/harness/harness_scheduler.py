@@ -210,6 +210,8 @@ def a_program_that_has_passed_with_its_inputs_is_cached(running):
     check(counts("good", "--reuse") == "3 passed, 0 failed, 0 skipped, 1 cached",
           "but for a script, an integration test and a program that finds the build, they are cached")
     check(counts("good") == counts("good", "--reuse", DRAFT_ALL="1") == everything, "not by name or in --all")
+    check(counts("good", "--reuse", SEED="7") == counts("good", "--reuse", SEEDS="1") == everything,
+          "a run with other seeds is another run")
     check(counts("bad", "--reuse") == counts("bad", "--reuse") == "1 passed, 3 failed, 0 skipped",
           "a changed input runs, and a failure is not kept")
     (folder / "plain").write_bytes(grep.replace(b"GREP_COLORS", b"GREP_COLORZ"))
