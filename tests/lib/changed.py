@@ -9,6 +9,7 @@ says which tests belong to the sources. Cases that would only be skipped are lef
 from __future__ import annotations
 
 import json
+import os
 import re
 import subprocess
 import sys
@@ -100,7 +101,8 @@ def list_candidates(build: str) -> list[Test]:
         quick = any(p["name"] == "LABELS" and "quick" in p["value"] for p in entry.get("properties", []))
         if quick or any(word.startswith("echo skipped") for word in command):
             continue
-        script = next((Path(word) for word in command if word.endswith((".py", ".mjs", ".sh"))), None)
+        scripts = (os.path.normpath(word) for word in command if word.endswith((".py", ".mjs", ".sh")))
+        script = next(map(Path, scripts), None)
         if script is not None and script.suffix == ".py" and entry["name"].startswith("e2e/"):
             tests.append(Test(number, f"{script.parent.name}/{script.stem}", script, None))
         else:

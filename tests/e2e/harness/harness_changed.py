@@ -21,7 +21,8 @@ def a_change_brings_its_tests(_):
     of_sql = subjects("chassis/sql/pool.c")
     check("sql/sql_outbox" in of_sql and "fuse/routes" not in of_sql, "a source brings those of its folder")
     check(subjects("tests/e2e/fuse/routes.py") == {"fuse/routes"}, "a test brings itself")
-    check("sim/sites" in subjects("tests/sim/sites/CMakeLists.txt"), "also one in C")
+    check("interop/ruby" in subjects("tests/interop/foreign_clients.py"), "also one whose path has '..'")
+    check("sim/sites" in subjects("tests/sim/sites/CMakeLists.txt"), "and one in C")
     check("catalyst/catalyst_engine_faults" in subjects("tests/e2e/lib/nats_server.py"),
           "a helper brings its users")
     files = run(["git", "ls-files"], cwd=processes.SOURCE).out.split()
