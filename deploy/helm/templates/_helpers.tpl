@@ -63,9 +63,14 @@ the upgrade of an installation that has them. */}}
 because their order is not defined. */}}
 {{- define "draft.checkSections" -}}
 {{- range $name := list "image" "secrets" "defaults" "blueprint" "catalyst" "draco" "drasi" "fuse" "console" -}}
-{{- if not (kindIs "map" (get $.Values $name)) -}}
-{{- fail (printf "%s has no value, which removes its defaults: delete the line \"%s:\", or put keys below it" $name $name) -}}
+{{- include "draft.checkSection" (list $name (get $.Values $name)) -}}
 {{- end -}}
+{{- end }}
+
+{{/* Takes (list KEY VALUE). */}}
+{{- define "draft.checkSection" -}}
+{{- if not (kindIs "map" (last .)) -}}
+{{- fail (printf "%s has no value, which removes its defaults: delete the line \"%s:\", or put keys below it" (first .) (first . | splitList "." | last)) -}}
 {{- end -}}
 {{- end }}
 

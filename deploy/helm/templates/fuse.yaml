@@ -1,5 +1,6 @@
 {{- include "draft.checkSections" . }}
 {{- if .Values.fuse.enabled }}
+{{- include "draft.checkSection" (list "fuse.service" .Values.fuse.service) }}
 {{- $service := dict "root" $ "name" "fuse" }}
 # It keeps no data. But callers verify the name that it registers, and only a StatefulSet gives names.
 apiVersion: apps/v1

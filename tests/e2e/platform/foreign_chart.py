@@ -93,6 +93,7 @@ def helm_refuses_mistakes(running):
                            ("image.repository=a,blueprint.shrinkTo=1", "would confirm a later mistake"),
                            ("image.repository=a,blueprint.enabled=false", "every other service needs it"),
                            ("image.repository=a,drasi=null", "drasi has no value"),
+                           ("image.repository=a,fuse.service=null", "fuse.service has no value"),
                            ("image.repository=a,draco.storage=20GB", 'draco.storage is "20GB", which is not'),
                            ("image.repository=a,fuse.resources.limits.memory=1gb", "limits.memory of fuse")):
         done = run([HELM, "template", CHART, f"--set={setting}"])
