@@ -97,3 +97,11 @@ def leave_stamps(results: list[Result], stamps: dict[Test, Path], build: str) ->
         for file in STAMPS.iterdir():
             if file.stat().st_mtime < time.time() - KEEP_S:
                 file.unlink()
+
+
+def remove_stamps(results: list[Result], build: str) -> None:
+    """Of the tests that have failed. One that fails now and then may have passed as it is."""
+    failed = [result.test for result in results if result.status == "failed"]
+    for stamp in find_stamps(failed, build).values():
+        with contextlib.suppress(OSError):
+            stamp.unlink()

@@ -222,6 +222,7 @@ def main(build: str, report: str, *selection: str) -> None:
         run.to_the_end()
         write_junit([*run.results, *cached.values()], report)
         reuse.leave_stamps(run.results, stamps, build)
+        reuse.remove_stamps(run.results, build)
     except OSError as error:
         sys.exit(f"cannot run the tests, print their results or write {report}: {error}")
 

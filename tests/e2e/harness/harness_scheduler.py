@@ -197,11 +197,12 @@ def a_program_that_has_passed_with_its_inputs_is_cached(running):
         (folder / name).write_bytes(program)
         (folder / name).chmod(0o755)
         with open(folder / "CTestTestfile.cmake", "a", encoding="utf-8") as f:
-            print(f"add_test({name} {folder / name} -rh good corpus)\n"
+            print(f"add_test({name} {folder / name} -rh --file=wanted corpus)\n"
                   f"set_tests_properties({name} PROPERTIES LABELS {label})", file=f)
     (folder / "corpus").mkdir()
 
-    def counts(text, *options, **more):
+    def counts(text, *options, wanted="good", **more):
+        (folder / "wanted").write_text(wanted)  # no stamp knows this file
         (folder / "corpus/input").write_text(text)
         run([*suite.argv, *options], env=env | more)
         return run([f"{processes.SOURCE}/tests/lib/report.py", suite.argv[2]]).out.splitlines()[-1]
@@ -214,6 +215,8 @@ def a_program_that_has_passed_with_its_inputs_is_cached(running):
           "a run with other seeds is another run")
     check(counts("bad", "--reuse") == counts("bad", "--reuse") == "1 passed, 3 failed, 0 skipped",
           "a changed input runs, and a failure is not kept")
+    check(counts("good", wanted="luck") == "1 passed, 3 failed, 0 skipped", "they fail by chance")
+    check(counts("good", "--reuse") == everything, "a failure ends an earlier pass")
     (folder / "plain").write_bytes(grep.replace(b"GREP_COLORS", b"GREP_COLORZ"))
     check(counts("good", "--reuse") == everything, "a changed program runs")
 
