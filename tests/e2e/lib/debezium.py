@@ -1,19 +1,29 @@
-"""Debezium's events, written as its manual has them, and Kafka's batches of them."""
+"""Debezium's events, written as its manual has them, and the ways to send them to Catalyst and Kafka."""
+import functools
 import json
 import time
+import uuid
 
 import drasi
-from consumers import becomes
-from e2e import Failed, wait_for
+import kafka_broker
+from consumers import becomes, catalyst
+from e2e import Failed, dctl_ok, processes, wait_for
 from kafka_broker import pack
 
 ORDERS = "MATCH (o:orders) RETURN o.id AS id, o.v AS v"
+UNAVAILABLE = "__debezium_unavailable_value"
 
 
 def event(op, after=None, before=None, table="orders", **source):
     return {"op": op, "before": before, "after": after, "ts_ms": 1767225600123,
             "source": {"connector": "sqlserver", "db": "shop", "schema": "dbo", "table": table,
                        "ts_ms": 1767225600000, **source}}
+
+
+def with_schema(payload, **fields):
+    row = {"type": "struct", "fields": [{"field": name, **schema} for name, schema in fields.items()]}
+    return {"schema": {"type": "struct", "fields": [{"field": "before", **row}, {"field": "after", **row}]},
+            "payload": payload}
 
 
 def shows(rest, text, query="q", **rows):
@@ -23,6 +33,23 @@ def shows(rest, text, query="q", **rows):
 
 def snapshot(*marks, **rows):
     return [event("r", {"id": key, "v": v}, snapshot=mark) for mark, (key, v) in zip(marks, rows.items())]
+
+
+def publish_to(broker, stream, *events, **attributes):
+    batch = [{"specversion": "1.0", "id": str(uuid.uuid4()), "source": "/debezium", "type": "change",
+              "datacontenttype": "application/json", "data": data, **attributes} for data in events]
+    status, _, answer = processes.http(broker.url(f"/events/{stream}"), json.dumps(batch).encode(),
+                                       {"Content-Type": "application/cloudevents-batch+json"}, 60)
+    if status >= 300:
+        raise Failed(f"Catalyst refuses: {status} {answer}")
+
+
+def on_a_stream(running, *flags):
+    """A Catalyst, a Drasi, and a function that publishes events to the stream `changes`."""
+    broker, flag = catalyst(running)
+    rest = drasi.single(running, [flag, *flags])
+    dctl_ok(broker.address, "streams", "create", "changes")
+    return broker, rest, functools.partial(publish_to, broker, "changes")
 
 
 def crc_of_byte(crc):
@@ -61,6 +88,16 @@ def record_batch(messages, offset, time_ms):
                for n, (key, value) in enumerate(messages)]
     body = pack("hiqqqhiA", 0, len(records) - 1, time_ms, time_ms, -1, -1, -1, records)
     return pack("qB", offset, pack("ibI", 0, 2, crc32c(body)) + body)
+
+
+def add(broker, key, value, name="orders", partition=0):
+    """Appends a message to a topic of the scripted broker."""
+    with broker.changed:
+        topic = broker.topics.setdefault(name, kafka_broker.Topic({})).partition(partition)
+        batch = record_batch([(key, value)], topic.high, 1767225600000)
+        topic.batches.append((topic.high, topic.high + 1, 0, batch))
+        topic.high += 1
+        broker.changed.notify_all()
 
 
 class Topic:

@@ -3,7 +3,7 @@ target_link_libraries(rpc_rig PRIVATE draft_options
     PUBLIC chassis_rpc chassis_http chassis_loop draft_proto_wkt test_support)
 
 foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held rpc_tls rpc_calling rpc_certificates rpc_drain
-        rpc_metadata rpc_access rpc_lending)
+        rpc_metadata rpc_access rpc_lending rpc_retries)
     string(REGEX REPLACE "^rpc_(.+)$" "\\1" file ${name})
     chassis_test(NAME ${name} KIND integration SOURCES ${file}_test.c
         LIBS rpc_rig test_http outside::nghttp2)
@@ -17,7 +17,7 @@ chassis_test(NAME rpc_bundles KIND integration SOURCES bundles_test.c tunnel.c L
 
 # The tests of clients run a second time, with their calls in bundles.
 foreach(name rpc rpc_access rpc_batches rpc_calling rpc_certificates rpc_connecting rpc_drain rpc_held
-        rpc_limits rpc_metadata rpc_resolver rpc_silence rpc_tls)
+        rpc_limits rpc_metadata rpc_resolver rpc_retries rpc_silence rpc_tls)
     add_test(NAME integration/${name}-bundled COMMAND test_integration_${name})
     chassis_test_properties(integration ${name}-bundled "" test_integration_${name})
     set_property(TEST integration/${name}-bundled APPEND PROPERTY ENVIRONMENT RIG_BUNDLED=1)

@@ -1,5 +1,6 @@
 chassis_test(NAME catalyst-catalog KIND unit SOURCES catalog_test.c LIBS catalyst_broker)
 chassis_test(NAME catalyst-broker KIND unit SOURCES broker_test.c fixture.c LIBS catalyst_broker)
+chassis_test(NAME catalyst-limits KIND unit SOURCES limits_test.c fixture.c LIBS catalyst_broker)
 chassis_test(NAME catalyst-clock KIND unit SOURCES clock_test.c fixture.c LIBS catalyst_broker)
 chassis_test(NAME catalyst-broker-model KIND unit SOURCES model_test.c fixture.c
     LIBS catalyst_broker)

@@ -1,72 +1,9 @@
 /* Segment cleaning, and streams whose few records lie far apart. */
-#include "tests/unit/journal/rig.h"
-
-#include <chassis/metrics.h>
+#include "tests/unit/journal/copy_rig.h"
 
 #include "base/bytes.h"
 #include "journal/format.h"
 #include "journal/holes.h"
-#include "journal/space.h"
-
-enum { SLOW = 1, FAST = 2, SLOW_RECORDS = 12 };
-static char big[700];
-
-static uint64_t copied(void)
-{
-    return chassis_counter_value(
-        chassis_counter("chassis_journal_copied_bytes_total", "", NULL, 0));
-}
-static void put_text(struct rig *r, uint32_t stream, uint64_t index, uint64_t term)
-{
-    char text[32];
-    snprintf(text, sizeof text, "%u/%llu", stream, (unsigned long long)index);
-    assert_int_equal(rig_put(r, stream, index, 1, term, chassis_view_str(text)), 0);
-}
-
-static int is_text(const struct chassis_journal_record *record, void *data)
-{
-    struct rig_look *l = data;
-    char text[32];
-    int len = snprintf(text, sizeof text, "%u/%llu", l->stream, (unsigned long long)record->index);
-    assert_int_equal(record->index, l->index + l->n);
-    assert_int_equal(record->payload.len, len);
-    assert_memory_equal(record->payload.data, text, (size_t)len);
-    assert_int_equal(record->time_ns, 99);
-    assert_int_equal(record->type, 7);
-    l->n++;
-    return 0;
-}
-static uint64_t read_texts(struct rig *r, uint32_t stream, uint64_t index)
-{
-    struct rig_look l = {.stream = stream, .index = index};
-    rig_enter(r);
-    assert_no_error(chassis_journal_read(r->journal, stream, index, SIZE_MAX, is_text, &l, &r->err),
-                    &r->err);
-    rig_leave(r);
-    return l.n;
-}
-
-/* A slow stream among a fast one, of which only the newest records are kept. */
-static void run_fast(struct rig *r, uint64_t from, uint64_t n)
-{
-    for (uint64_t i = from; i < from + n; i++) {
-        assert_int_equal(rig_put(r, FAST, i, 1, 0, chassis_view(big, sizeof big)), 0);
-        if (i > 5) {
-            rig_trim(r, FAST, i - 5);
-        }
-    }
-    rig_run(r, 50 * CHASSIS_NS_PER_MS);
-}
-static uint64_t make_slow(struct rig *r, unsigned live_percent)
-{
-    rig_start(r, .segment_bytes = 4096, .live_percent = live_percent, .cache_bytes_per_stream = 1);
-    uint64_t fast = 1;
-    for (uint64_t i = 1; i <= SLOW_RECORDS; i++, fast += 3) {
-        put_text(r, SLOW, i, 1 + i / 4);
-        run_fast(r, fast, 3);
-    }
-    return fast;
-}
 
 static void a_slow_stream_does_not_keep_the_segments_of_a_fast_one(void **state)
 {
@@ -167,165 +104,6 @@ static void cleaning_corrects_a_streams_size(void **state)
     assert_int_equal(size_of(&r, SLOW), kept);
     assert_ok(rig_crash(&r, true));
     assert_int_equal(size_of(&r, SLOW), kept);
-    rig_fini(&r);
-}
-
-/* The newest segment is too empty for the next to be prepared, and too full for the old record. */
-static void a_large_record_is_copied_on_a_full_disk(void **state)
-{
-    enum { SEGMENT = 4096, N_FAST = 9 };
-    static const char large[SEGMENT * 3 / 4];
-    struct rig r;
-    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50);
-    assert_ok(rig_put(&r, SLOW, 1, 1, 0, chassis_view(large, sizeof large)));
-    for (uint64_t i = 1; i <= N_FAST; i++) {
-        assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)));
-    }
-    chassis_sim_disk_limit(r.host, chassis_sim_disk_used(r.host) + SEGMENT * 3 / 2);
-    assert_ok(rig_crash(&r, false)); /* an idle journal does not look at its disk */
-    assert_int_equal(rig_put(&r, SLOW, 2, 1, 0, chassis_view(big, 1)), CHASSIS_NO_SPACE);
-    rig_trim(&r, FAST, N_FAST);
-    rig_run(&r, 5 * CHASSIS_NS_PER_S);
-    assert_ok(rig_put(&r, SLOW, 2, 1, 0, chassis_view(big, 1)));
-    assert_int_equal(rig_read(&r, SLOW, 1, SIZE_MAX).n, 2);
-    rig_fini(&r);
-}
-
-static void a_full_disk_is_cleaned_after_the_segment_size_was_raised(void **state)
-{
-    enum { MIB = 1 << 20, N_FAST = 32 };
-    static const char large[100 << 10];
-    struct rig r;
-    rig_start(&r, .segment_bytes = MIB, .live_percent = 50);
-    put_text(&r, SLOW, 1, 0);
-    for (uint64_t i = 1; i <= N_FAST; i++) {
-        assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(large, sizeof large)));
-    }
-    chassis_sim_disk_limit(r.host, chassis_sim_disk_used(r.host) + 6 * MIB);
-    r.options.segment_bytes = 4 * MIB;
-    assert_ok(rig_crash(&r, false));
-    rig_run(&r, CHASSIS_NS_PER_S);
-    assert_int_equal(rig_put(&r, SLOW, 2, 1, 0, chassis_view(big, 1)), CHASSIS_NO_SPACE);
-    rig_trim(&r, FAST, N_FAST);
-    rig_run(&r, 5 * CHASSIS_NS_PER_S);
-    assert_in_range(rig_segments(&r), 1, 2);
-    assert_int_equal(read_texts(&r, SLOW, 1), 1);
-    rig_fini(&r);
-}
-
-/* A disk has room for about 200 large records. SLOW keeps `n_slow` for good, and FAST its last `n_fast`.
- * Returns the bytes that were copied while FAST took 1,000. */
-static uint64_t turn_over_on_a_small_disk(uint64_t n_slow, uint64_t n_fast)
-{
-    enum { SEGMENT = 8192, N = 1000 };
-    struct rig r;
-    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50);
-    chassis_sim_disk_limit(r.host, 25 * SEGMENT);
-    uint64_t before = copied();
-    for (uint64_t i = 1; i <= n_slow; i++) {
-        assert_ok(rig_put(&r, SLOW, i, 1, 0, chassis_view(big, sizeof big)));
-    }
-    for (uint64_t i = 1; i <= N; i++) {
-        if (rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)) == CHASSIS_NO_SPACE) {
-            rig_run(&r, 5 * CHASSIS_NS_PER_S);
-            assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)));
-        }
-        if (i > n_fast) {
-            rig_trim(&r, FAST, i - n_fast);
-        }
-    }
-    rig_run(&r, 5 * CHASSIS_NS_PER_S);
-    uint64_t at_rest = copied();
-    rig_run(&r, 5 * CHASSIS_NS_PER_S);
-    assert_int_equal(copied(), at_rest);
-    assert_int_equal(rig_read(&r, SLOW, 1, SIZE_MAX).n, n_slow);
-    assert_int_equal(rig_read(&r, FAST, N - n_fast + 1, SIZE_MAX).n, n_fast);
-    rig_fini(&r);
-    return at_rest - before;
-}
-
-static void a_stream_may_keep_most_of_the_disk(void **state)
-{
-    assert_in_range(turn_over_on_a_small_disk(1, 180), 1, 50 * record_size(sizeof big));
-}
-
-static void a_slow_stream_may_keep_more_than_half_of_the_disk(void **state)
-{
-    assert_in_range(turn_over_on_a_small_disk(120, 10), 1, 3 * 1000 * record_size(sizeof big));
-}
-
-/* Old records take 60 % of the room, and copying them frees nothing. */
-static void cleaning_ends_before_the_disk_is_full(void **state)
-{
-    enum { SEGMENT = 8192, N_SLOW = 600, N_FAST = 1500 };
-    struct rig r;
-    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50);
-    chassis_sim_disk_limit(r.host, 104 * SEGMENT);
-    for (uint64_t i = 1; i <= N_SLOW; i++) {
-        assert_ok(rig_put(&r, SLOW, i, 1, 0, chassis_view(big, sizeof big)));
-    }
-    uint64_t before = copied();
-    for (uint64_t i = 1; i <= N_FAST; i++) {
-        assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)));
-        rig_trim(&r, FAST, i - 1);
-        rig_run(&r, 2 * CHASSIS_NS_PER_MS);
-    }
-    assert_in_range(copied() - before, 1, 3 * N_FAST * record_size(sizeof big));
-    rig_fini(&r);
-}
-
-static bool reclaims(struct rig *r)
-{
-    rig_enter(r);
-    bool result = chassis_journal_reclaims_room(r->journal);
-    rig_leave(r);
-    return result;
-}
-
-static void a_full_disk_is_cleaned_for_a_small_gain(void **state)
-{
-    enum { SEGMENT = 8192, N_SLOW = 900, N_TRIMMED = 30 };
-    struct rig r;
-    uint64_t n = 0;
-    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50);
-    chassis_sim_disk_limit(r.host, 100 * SEGMENT);
-    for (uint64_t i = 1; i <= N_SLOW; i++) {
-        assert_ok(rig_put(&r, SLOW, i, 1, 0, chassis_view(big, sizeof big)));
-    }
-    while (rig_put(&r, FAST, n + 1, 1, 0, chassis_view(big, sizeof big)) == 0) {
-        n++;
-    }
-    rig_run(&r, 20 * CHASSIS_NS_PER_S);
-    while (rig_put(&r, FAST, n + 1, 1, 0, chassis_view(big, sizeof big)) == 0) {
-        n++;
-    }
-    assert_true(n >= N_TRIMMED && !reclaims(&r));
-    rig_trim(&r, FAST, N_TRIMMED);
-    assert_true(reclaims(&r));
-    rig_run(&r, 20 * CHASSIS_NS_PER_S);
-    assert_false(reclaims(&r));
-    assert_ok(rig_put(&r, FAST, n + 1, 1, 0, chassis_view(big, sizeof big)));
-    assert_int_equal(rig_read(&r, SLOW, 1, SIZE_MAX).n, N_SLOW);
-    rig_fini(&r);
-}
-
-/* As in a cluster: the node refuses before its journal does, so nothing is written any more. */
-static void a_trim_starts_the_cleaning_once_the_owner_refuses_appends(void **state)
-{
-    enum { SEGMENT = 8192, N = 90 };
-    struct rig r;
-    rig_start(&r, .segment_bytes = SEGMENT, .live_percent = 50, .refusal_bytes = 20 * SEGMENT);
-    chassis_sim_disk_limit(r.host, 30 * SEGMENT);
-    put_text(&r, SLOW, 1, 0);
-    for (uint64_t i = 1; i <= N; i++) {
-        assert_ok(rig_put(&r, FAST, i, 1, 0, chassis_view(big, sizeof big)));
-    }
-    rig_run(&r, 5 * CHASSIS_NS_PER_S);
-    unsigned before = rig_segments(&r);
-    rig_trim(&r, FAST, N / 3);
-    rig_run(&r, 5 * CHASSIS_NS_PER_S);
-    assert_in_range(rig_segments(&r), 1, before - 2);
-    assert_int_equal(read_texts(&r, SLOW, 1), 1);
     rig_fini(&r);
 }
 
@@ -508,23 +286,6 @@ static void a_failed_read_stops_the_copying_and_nothing_else(void **state)
     rig_fini(&r);
 }
 
-static void copying_makes_room_on_a_full_disk(void **state)
-{
-    struct rig r;
-    uint64_t fast = make_slow(&r, 50);
-    chassis_sim_disk_limit(r.host, chassis_sim_disk_used(r.host) + 3 * 4096);
-    for (unsigned i = 0; i < 300; i++) { /* appends that are refused are tried again */
-        if (rig_put(&r, FAST, fast, 1, 0, chassis_view(big, sizeof big)) == 0) {
-            rig_trim(&r, FAST, fast++);
-        }
-        rig_run(&r, 200 * CHASSIS_NS_PER_MS);
-    }
-    assert_true(fast > 150);
-    assert_int_equal(read_texts(&r, SLOW, 1), SLOW_RECORDS);
-    rig_close(&r);
-    rig_fini(&r);
-}
-
 /* The record formats in the files: only copies need the newer one. */
 static void formats(struct rig *r, bool *ret_old, bool *ret_new)
 {
@@ -596,13 +357,6 @@ int main(void)
         cmocka_unit_test(cleaning_ends_though_a_trim_has_left_only_large_records),
         cmocka_unit_test(a_streams_size_follows_records_of_unequal_size),
         cmocka_unit_test(cleaning_corrects_a_streams_size),
-        cmocka_unit_test(a_large_record_is_copied_on_a_full_disk),
-        cmocka_unit_test(a_full_disk_is_cleaned_after_the_segment_size_was_raised),
-        cmocka_unit_test(a_stream_may_keep_most_of_the_disk),
-        cmocka_unit_test(a_slow_stream_may_keep_more_than_half_of_the_disk),
-        cmocka_unit_test(cleaning_ends_before_the_disk_is_full),
-        cmocka_unit_test(a_full_disk_is_cleaned_for_a_small_gain),
-        cmocka_unit_test(a_trim_starts_the_cleaning_once_the_owner_refuses_appends),
         cmocka_unit_test(a_segment_is_not_cleaned_before_it_is_written),
         cmocka_unit_test(a_fill_of_many_segments_is_not_cleaned_away),
         cmocka_unit_test(copies_keep_their_terms),
@@ -611,7 +365,6 @@ int main(void)
         cmocka_unit_test(a_scan_goes_on_while_its_records_are_copied),
         cmocka_unit_test(damage_stops_the_copying_and_nothing_else),
         cmocka_unit_test(a_failed_read_stops_the_copying_and_nothing_else),
-        cmocka_unit_test(copying_makes_room_on_a_full_disk),
         cmocka_unit_test(a_journal_without_copies_is_of_the_old_format),
         cmocka_unit_test(any_failure_while_opening_a_journal_with_copies_is_harmless),
     };
