@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Today's Draco and Drasi open the data of earlier releases, and go on from there."""
+import functools
 import glob
 import json
 import os
@@ -13,6 +14,8 @@ from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
+from consumers import becomes, says  # noqa: E402
+from debezium import ORDERS, event, publish_to, shows, snapshot  # noqa: E402
 from draco import Hub, place_rsa_key, put, refuses  # noqa: E402
 from drasi import Rest, deletion, node, ordered, relation  # noqa: E402
 from e2e import ALL, check, dctl, dctl_ok, main, processes, wait_for  # noqa: E402
@@ -50,14 +53,18 @@ def start_draco(running, directory):
         directory=directory))
 
 
-def start(running, directory):
+def clock_for(directory):
     """After a rest of 7 days, Drasi would doubt the time and hold its clock for 10 minutes.
     So it is started at most a day after its data were made."""
     expected = Path(directory, "expected.json")
     excess = int(time.time() - expected.stat().st_mtime) - 86400 if expected.exists() else 0
     clock = {"LD_PRELOAD": f"{processes.BIN}/libclock_ahead.so", "CLOCK_AHEAD_S": str(-excess)}
+    return clock if excess > 0 else None
+
+
+def start(running, directory):
     return (start_draco(running, directory),
-            Rest(running.service("drasi", directory=directory, env=clock if excess > 0 else None)))
+            Rest(running.service("drasi", directory=directory, env=clock_for(directory))))
 
 
 def store_of_version_2(hub):
@@ -413,6 +420,123 @@ def data_of_earlier_releases_opens_whole(running):
         api.node.stop()
 
 
+def start_debezium(running, directory):
+    """Catalyst, Drasi, and a function that publishes events. Silence does not pause a snapshot."""
+    options = {"directory": directory, "env": clock_for(directory)}
+    broker = running.service("catalyst", **options)
+    flags = [f"--brokers.catalyst.url={broker.address}", "--drasi.sources.timeout=1h"]
+    api = Rest(running.service("drasi", flags, **options))
+    return broker, api, functools.partial(publish_to, broker, "changes")
+
+
+def line(op, key, **more):
+    return event(op, {"id": key, "v": 1}, table="lines", **more)
+
+
+def store_late_timer(broker, api):
+    """A change from a backlog sets a timer that is due already. It waits for a source whose query is gone."""
+    dctl_ok(broker.address, "streams", "create", "chimes")
+    api.source("chimes", "Debezium", stream="chimes", keys={"*": ["id"]})
+    api.source("house")
+    api.query("floors", "MATCH (f:Floor) RETURN f.id", ["house"])
+    api.source("chained", "Query", query="floors", label="F")
+    api.query("late", "MATCH (o:orders) WHERE drasi.trueFor(o.v = 1, duration('PT1S')) RETURN o.v",
+              ["chained", "chimes"])
+    api.must("DELETE", "/v1/continuousQueries/floors?force=true")
+    api.node.stop()
+    sent = time.time()
+    publish_to(broker, "chimes", event("c", {"id": "a", "v": 1}, ts_ms=int(sent * 1000)))
+    wait_for("its deadline", lambda: time.time() > sent + 3, every=0.2)
+    api.node.start()
+    wait_for("the change", lambda: api.status("sources", "chimes")["changes"] == 1)
+    return api.rows("late")
+
+
+def late_timer_goes_on(api):
+    check(api.rows("late") == [], "the timer of a late change still waits")
+    api.query("floors", "MATCH (f:Floor) RETURN f.id", ["house"])
+    becomes(lambda: api.rows("late"), [{"v": 1}], "it runs when the source is back")
+
+
+def store_open_snapshot(broker, api, publish):
+    """Both tables get a new column, so their older rows lack values. Then a second snapshot of `orders`
+    begins, which ends that table's omission in the log. Before version 8 it truncated the table."""
+    dctl_ok(broker.address, "streams", "create", "changes")
+    api.source("shop", "Debezium", stream="changes", keys={"*": ["id"]}, snapshots="whole")
+    api.query("q", ORDERS, ["shop"])
+    publish(*snapshot("first", "true", "last_in_data_collection", a=1, b=1, c=1),
+            line("r", "l", snapshot="first_in_data_collection"), line("r", "m", snapshot="last"),
+            *(event("u", {"id": key, "v": 1, "more": 1}, table=table, ts_ms=1767225601000)
+              for table, key in (("orders", "a"), ("lines", "l"))))
+    wait_for("these changes", lambda: api.status("sources", "shop")["changes"] == 7)
+    truncates = api.node.metric("chassis_consensus_cluster_version") < 8
+    dctl_ok(api.node.address, "cluster", "backup", f"{api.node.data}.backup")  # makes a checkpoint
+    publish(*snapshot("first", "true", a=2, d=2))
+    wait_for("the first two rows", lambda: api.status("sources", "shop")["changes"] == 9 + truncates)
+    shows(api, "the query waits for the end of the snapshot", a=1, b=1, c=1)
+    return {"truncated": truncates, "sequence": api.status("continuousQueries", "q")["sequence"]}
+
+
+def warnings_of(api, kind, name):
+    return " ".join(api.status(kind, name)["warnings"])
+
+
+def open_snapshots(running):
+    """Starts each set, and yields its archive, what it expects, its Drasi and `publish`."""
+    archives = sorted(glob.glob(f"{HERE}/*/debezium/*.tar.xz"))
+    check(archives, f"there are {len(archives)} sets with an open snapshot")
+    for archive in archives:
+        directory = running.directory("compat")
+        subprocess.run(["tar", "-xJf", archive, "-C", directory], check=True)
+        broker, api, publish = start_debezium(running, directory)
+        api.wait("sources", "shop")
+        check(api.rows("q") == [{"id": key, "v": 1} for key in "abc"], f"{archive}: the query still waits")
+        yield archive, json.loads(Path(directory, "expected.json").read_text()), api, publish
+        api.node.stop()
+        broker.stop()
+
+
+def an_open_snapshot_goes_on(running):
+    for archive, expected, api, publish in open_snapshots(running):
+        publish(*snapshot("last", c=2))
+        shows(api, "its last row removes the row that it lacks, and no other", a=2, c=2, d=2)
+        check(api.status("continuousQueries", "q")["sequence"] == expected["sequence"] + 1, "in one step")
+        warnings = warnings_of(api, "sources", "shop")
+        check("'orders'" not in warnings, f"its table has no warning: {warnings}")
+        check(("values of 'more' in 'lines'" in warnings) != expected["truncated"],
+              "the other table keeps its own, which 0.8.0 did not store")
+        if "late" in expected and (ALL or archive.endswith("killed.tar.xz")):  # it waits for a grace period
+            late_timer_goes_on(api)
+
+
+def an_open_snapshot_that_breaks_off_warns(running):
+    for _, expected, api, publish in open_snapshots(running):
+        publish(line("u", "m"))
+        kept = {} if expected["truncated"] else {"b": 1, "c": 1}
+        shows(api, "only 0.8.0 has removed the rows that did not come", a=2, d=2, **kept)
+        says(api, "sources", "shop", "the snapshot of 'orders' has not ended")
+        says(api, "continuousQueries", "q", "may have left out rows of 'orders'")
+        publish(*snapshot("first", "last", a=3, c=3))
+        shows(api, "a whole snapshot repairs the table", a=3, c=3)
+        becomes(lambda: warnings_of(api, "continuousQueries", "q"), "", "and ends the warning")
+
+
+def make_debezium(running):
+    """The part of a new set that needs Catalyst."""
+    folder = f"{HERE}/{os.environ['DRAFT_COMPAT_NEW']}/debezium"
+    os.makedirs(folder)
+    os.environ["TZDIR"] = running.directory("zones")  # Drasi would store all zones
+    for name, how in (("stopped", signal.SIGTERM), ("killed", signal.SIGKILL)):
+        directory = running.directory("compat")
+        broker, api, publish = start_debezium(running, directory)
+        expected = {"late": store_late_timer(broker, api), **store_open_snapshot(broker, api, publish)}
+        Path(directory, "expected.json").write_text(json.dumps(expected))
+        api.node.stop(how)
+        broker.stop()
+        subprocess.run(["tar", "-cJf", f"{folder}/{name}.tar.xz", "-C", directory,
+                        "catalyst", "drasi", "expected.json"], check=True)
+
+
 def make(running):
     """A new set from today's programs, in the folder that DRAFT_COMPAT_NEW names."""
     folder = f"{HERE}/{os.environ['DRAFT_COMPAT_NEW']}/draco-drasi"
@@ -432,5 +556,5 @@ def make(running):
 
 
 if "DRAFT_COMPAT_NEW" in os.environ:
-    main(make)
-main(data_of_earlier_releases_opens_whole)
+    main(make, make_debezium)
+main(data_of_earlier_releases_opens_whole, an_open_snapshot_goes_on, an_open_snapshot_that_breaks_off_warns)
