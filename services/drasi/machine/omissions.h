@@ -11,6 +11,19 @@
 #define DRS_LACKS_REMEDY                                                                           \
     "let Debezium take a whole snapshot by starting its connector once with snapshot.mode=always"
 
+/* The label of an omission which says that a snapshot of Debezium has removed rows while the property
+ * `snapshots` was unset. It is one NUL, which no table's name has. So only a load ends it. */
+#define DRS_REMOVAL_LABEL chassis_view("", 1)
+#define DRS_REMOVAL_WORDS "a snapshot has removed the rows of "
+#define DRS_REMOVAL_ADVICE                                                                         \
+    " that it lacks. If it had a filter, set 'snapshots' to partial and load the source; else "    \
+    "set it to whole"
+
+static inline bool drs_is_removal(const struct drs_omission *omission)
+{
+    return chassis_view_eq(omission->label, DRS_REMOVAL_LABEL);
+}
+
 /* Adds a copy to a list of drs_omission. False if the list says it already. */
 bool drs_omissions_add(struct record_list *list, struct drs_omission omission,
                        struct chassis_arena *arena);

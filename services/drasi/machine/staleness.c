@@ -47,7 +47,7 @@ static const char *describe(const struct drs_plan *plan, bool piped, const struc
         return "has left out changes or values: see the status of the source, "
                "and " DRS_DEAD_COMMAND;
     }
-    if (!piped && !drs_reads_label(plan, o->label)) {
+    if (drs_is_removal(o) || (!piped && !drs_reads_label(plan, o->label))) {
         return NULL;
     }
     if (o->property.len == 0 && is_debezium(source, arena)) {

@@ -256,7 +256,14 @@ static int review_source(struct chassis_txn *txn, const struct drs_resource *sou
     if (!is_of_kind(body, "Debezium") || !progress->loaded) {
         return 0;
     }
-    struct drs_value keys = drs_value_get(drs_value_get(body, "properties"), "keys");
+    struct drs_value properties = drs_value_get(body, "properties");
+    char *removal = drs_debezium_describe_removal(source, properties, progress, arena);
+    if (*ret_loss == NULL) {
+        *ret_loss = removal;
+    } else if (removal != NULL) {
+        drs_warn(warnings, arena, chassis_view_str(removal));
+    }
+    struct drs_value keys = drs_value_get(properties, "keys");
     return drs_debezium_check_keys(txn, source->number, keys, warnings, arena, err);
 }
 

@@ -13,6 +13,9 @@ char *drs_debezium_describe_lacks(const struct drs_source_progress *progress,
     struct chassis_buf list = {0};
     bool has_values = false, has_rows = false;
     for (size_t i = 0; i < progress->omissions.n; i++) {
+        if (drs_is_removal(&all[i])) {
+            continue;
+        }
         const char *comma = list.len != 0 ? ", " : "";
         has_values = has_values || all[i].property.len != 0;
         has_rows = has_rows || all[i].property.len == 0;
@@ -37,6 +40,24 @@ char *drs_debezium_describe_lacks(const struct drs_source_progress *progress,
     return text;
 }
 
+char *drs_debezium_describe_removal(const struct drs_resource *source, struct drs_value properties,
+                                    const struct drs_source_progress *progress,
+                                    struct chassis_arena *arena)
+{
+    struct drs_value snapshots = drs_value_get(properties, "snapshots");
+    if ((snapshots.type == DRS_TEXT && snapshots.text.len != 0) ||
+        strstr(chassis_arena_text(arena, source->warnings), DRS_REMOVAL_WORDS) != NULL) {
+        return NULL;
+    }
+    const struct drs_omission *all = progress->omissions.items;
+    for (size_t i = 0; i < progress->omissions.n; i++) {
+        if (drs_is_removal(&all[i])) {
+            return chassis_arena_strdup(arena, DRS_REMOVAL_WORDS "a table" DRS_REMOVAL_ADVICE);
+        }
+    }
+    return NULL;
+}
+
 static bool quotes(const char *text, struct chassis_view word, struct chassis_arena *arena)
 {
     return word.len == 0 ||
@@ -50,7 +71,8 @@ char *drs_debezium_count_others(char *incident, struct chassis_view source,
     const struct drs_omission *all = progress->omissions.items;
     size_t n = 0;
     for (size_t i = 0; i < progress->omissions.n; i++) {
-        n += !quotes(incident, all[i].label, arena) || !quotes(incident, all[i].property, arena);
+        n += !drs_is_removal(&all[i]) &&
+             (!quotes(incident, all[i].label, arena) || !quotes(incident, all[i].property, arena));
     }
     return n == 0 ? incident
                   : chassis_arena_printf(arena, "%s (and %zu more: see dctl sources get %.*s)",

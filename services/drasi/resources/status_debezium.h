@@ -10,6 +10,10 @@
 /* What the source lacks, with the remedy. NULL if nothing. */
 char *drs_debezium_describe_lacks(const struct drs_source_progress *progress,
                                   struct chassis_arena *arena);
+/* That a snapshot has removed rows. NULL if the connector says so itself, or `snapshots` is set. */
+char *drs_debezium_describe_removal(const struct drs_resource *source, struct drs_value properties,
+                                    const struct drs_source_progress *progress,
+                                    struct chassis_arena *arena);
 /* Warns of labels in the property `keys` that may be misspelt. */
 int drs_debezium_check_keys(struct chassis_txn *txn, uint64_t source, struct drs_value keys,
                             struct drs_warnings *warnings, struct chassis_arena *arena,

@@ -198,7 +198,8 @@ struct scan {
     struct chassis_buf *ids; /* optional: gets the others, as blocks */
     uint64_t next;
     size_t others;
-    bool is_shared; /* with another table */
+    bool is_shared;     /* with another table */
+    bool notes_removal; /* in the command that deletes the first row */
 };
 
 static bool count_row(void *data, const struct drs_element *node, struct chassis_arena *arena)
@@ -263,6 +264,10 @@ static int scan_rows(struct drs_feed *f, const struct drs_feed_change *row, stru
             return CHASSIS_CANCELLED;
         }
         CHASSIS_TRY(replica_store_read(f->connector->consensus, read_rows, scan, err));
+        if (scan->notes_removal && scan->others != 0) {
+            drs_omissions_add(&f->omissions, (struct drs_omission){.label = DRS_REMOVAL_LABEL},
+                              &f->arena);
+        }
         if (scan->ids != NULL) {
             CHASSIS_TRY(delete_rows(f, deletion, scan->ids, err));
         }
@@ -417,6 +422,8 @@ static int end_snapshot(struct drs_snapshots *s, struct drs_snapshot *t,
     struct drs_connector *c = s->feed->connector;
     struct chassis_buf ids = {0};
     struct scan scan = {.stamp = t->stamp, .ids = &ids};
+    scan.notes_removal = /* an older node would show it as a table */
+        !is_declared_whole(s) && chassis_consensus_version(c->consensus) >= DRS_ENGINE_READINGS;
     if (!t->holds) {
         hold_queries(s, t);
     }
@@ -432,11 +439,7 @@ static int end_snapshot(struct drs_snapshots *s, struct drs_snapshot *t,
     chassis_log_info(c->log, "a snapshot has removed rows", chassis_f_str("label", t->label),
                      chassis_f_u64("rows", scan.others));
     if (!is_declared_whole(s)) {
-        drs_connector_warn(c,
-                           "a snapshot has removed the rows of '%s' that it lacks. If it had a "
-                           "filter, set 'snapshots' to partial and load the source; else set it to "
-                           "whole",
-                           t->label);
+        drs_connector_warn(c, DRS_REMOVAL_WORDS "'%s'" DRS_REMOVAL_ADVICE, t->label);
     }
     return 0;
 }
