@@ -186,6 +186,18 @@ def only_a_snapshot_that_ends_removes_rows(running):
     send(*snapshot("last", d=7))
     shows(rest, "but a row that is only late removes none", c=7, d=7)
 
+    send(*snapshot("first", "true", c=8, d=8), event("u", {"id": "c", "v": 9}))
+    shows(rest, "a change interrupts a snapshot", c=9, d=8)
+    warns()
+    rest.node.kill()
+    rest.node.start()
+    send(*snapshot("last", e=8))
+    shows(rest, "its last row removes none after a restart either", c=9, d=8, e=8)
+    says(rest, "sources", "shop", "may be the end of a snapshot that broke off")
+    send(*snapshot("last", e=9))
+    shows(rest, "the next snapshot does", e=9)
+    is_silent()
+
 
 def what_was_never_sent_is_reported(running):
     broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)

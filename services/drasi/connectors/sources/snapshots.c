@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "base/view.h"
 #include "drasi/machine/omissions.h"
 #include "drasi/machine/stamps.h"
 #include "replica/store.h"
@@ -199,6 +200,7 @@ struct scan {
     uint64_t next;
     size_t others;
     bool is_shared;     /* with another table */
+    bool lacks_rows;    /* the status warns so of the label */
     bool notes_removal; /* in the command that deletes the first row */
 };
 
@@ -226,6 +228,10 @@ static int read_rows(struct chassis_txn *txn, void *data, struct chassis_error *
     struct drs_source_progress progress = {0};
     chassis_arena_init(&arena, NULL, 0, 0);
     int rc = drs_read_source(txn, source, &arena, &progress, err);
+    const struct drs_omission *all = progress.omissions.items;
+    for (size_t i = 0; i < progress.omissions.n; i++) {
+        scan->lacks_rows |= all[i].property.len == 0 && chassis_view_is(all[i].label, scan->label);
+    }
     chassis_arena_fini(&arena);
     CHASSIS_TRY(rc);
     if (scan->stamp == 0) {
@@ -359,12 +365,17 @@ static void hold_queries(struct drs_snapshots *s, struct drs_snapshot *t)
 }
 
 /* Why the last row of a snapshot that has had no other one may remove no rows, or NULL. A snapshot
- * of one row is the usual way to send a row again, so it takes the user's word. */
-static const char *doubt_only_row(const struct drs_snapshots *s, const struct drs_snapshot *t)
+ * of one row is the usual way to send a row again, so it takes the user's word. Of a snapshot that
+ * broke off in an earlier run, only the warning is left. */
+static const char *doubt_only_row(const struct drs_snapshots *s, const struct drs_snapshot *t,
+                                  bool lacks_rows)
 {
     if (!is_declared_whole(s)) {
         return "it has one row, and may have had a filter. If it had, set 'snapshots' to partial "
                "and load the source. Else set it to whole, and " DRS_LACKS_REMEDY;
+    }
+    if (t->phase == BETWEEN && t->last_row == 0 && lacks_rows) {
+        return "its only row may be the end of a snapshot that broke off. Please " DRS_LACKS_REMEDY;
     }
     return t->phase == BETWEEN ? NULL
                                : "its last row is the table's first event since the source "
@@ -390,7 +401,7 @@ static int begin_snapshot(struct drs_snapshots *s, struct drs_snapshot *t,
     if (scan.is_shared) {
         t->obstacle = DRS_SHARED_LABEL;
     } else if (is_ordered && !is_first && scan.others != 0) {
-        t->obstacle = doubt_only_row(s, t);
+        t->obstacle = doubt_only_row(s, t, scan.lacks_rows);
         if (t->obstacle != NULL) {
             warn_of_obstacle(s, t);
         }
