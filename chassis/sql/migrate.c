@@ -302,6 +302,23 @@ static void give_back(struct sql_slot *slot, struct sql_wait *wait)
     sql_give(slot);
 }
 
+/* Text from a web page may have no-break spaces. Both engines take them for letters of a name.
+ * This only warns, because a later migration may have repaired such a name. */
+static void warn_of_no_break_space(const struct plan *p, const struct sql_step *step)
+{
+    const char *at = step->text;
+    for (struct chassis_view token; (token = sql_next_token(&at)).len != 0;) {
+        bool quoted = strchr("'\"`$", at[-1]) != NULL;
+        if (!quoted && memmem(token.data, token.len, "\xc2\xa0", 2) != NULL) {
+            chassis_log_warn(
+                p->db->log, "a no-break space becomes part of a name: type a plain one",
+                chassis_f_str("file", step->path),
+                chassis_f_u64("line", sql_line_at(step->text, (size_t)(at - step->text))));
+            return;
+        }
+    }
+}
+
 /* CHASSIS_BUSY: another process has run it meanwhile. */
 static int run_step(const struct plan *p, struct chassis_error *err)
 {
@@ -309,6 +326,7 @@ static int run_step(const struct plan *p, struct chassis_error *err)
     struct sql_wait wait = long_wait(p->db);
     struct sql_slot *slot = NULL;
     uint64_t since_ns = chassis_os_monotonic_ns();
+    warn_of_no_break_space(p, step);
     int rc = sql_take(p->db->writers, &wait, &slot, err);
     if (rc == 0) {
         rc = step->in_transaction ? run_in_transaction(p, slot, &wait, err)

@@ -213,6 +213,16 @@ def a_start_that_waits_for_the_server_asks_for_more_time(running):
     service.listening(120).wait_ready()
 
 
+def a_no_break_space_in_a_name_is_reported(running):
+    p = Project(running)
+    p.write("0001_runs.sql", "-- a\xa0b\nCREATE TABLE runs (\"a\xa0b\" text DEFAULT '5\xa0kg');")
+    code, log = p.instance("--migrate").exit_code()
+    check(code == 0 and "no-break" not in log, "comments and quoted texts may have one")
+    p.write("0002_pasted.sql", "CREATE TABLE pasted (\n\xa0\xa0id text);")
+    p.migrate(0, 'type a plain one","file":"0002_pasted.sql","line":2', "the log names its place")
+
+
 main(on_sqlite, copying_a_table_keeps_what_refers_to_it, on_postgres, only_the_step_up_of_another_tool_runs,
+     a_no_break_space_in_a_name_is_reported,
      a_migration_steps_back_for_a_long_reader, a_migration_leaves_no_setting_in_a_pooler,
      a_start_that_waits_for_the_server_asks_for_more_time)
