@@ -464,7 +464,15 @@ def a_secret_is_generated_once(running):
           (DATA.parent / "secrets/api-key").read_text() == key, "the second keeps it")
 
 
-main(an_emptied_directory_stops_a_boot,
+def a_byte_order_mark_in_a_secret_is_reported(running):
+    web = Web(running)
+    web.describe(directory="web", command="sh main.sh", libraries=None, config=None, secrets=["word"])
+    for value, marked in ("'pw\\r\\n'", False), (r"'\357\273\277pw'", True), (r"'\377\376p\0w\0'", True):
+        done = web.secret("word", value)
+        check(done.code == 0 and ("byte-order mark" in done.err) == marked, f"{value}: {done.err}")
+
+
+main(an_emptied_directory_stops_a_boot, a_byte_order_mark_in_a_secret_is_reported,
      files_have_one_writer, a_first_file_ends_the_overlap, a_reinstalled_machine_starts_nothing_empty,
      the_new_release_migrates_first, a_file_that_returns_is_newer, a_worker_gets_its_drain,
      routes_follow_the_project, the_project_guards_its_route, ports_close_at_a_deployment,

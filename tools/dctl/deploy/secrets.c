@@ -1,6 +1,7 @@
 /* Sends a secret to the machines, and notes for dctl status which values are pending. */
 #include <chassis/message.h>
 
+#include "base/text.h"
 #include "member/member.h"
 #include "rollout.h"
 
@@ -61,6 +62,11 @@ int deploy_send_secret(struct deploy_run *run, const char *name, struct chassis_
 {
     int exit_code = DCTL_OK;
     bool pending = false;
+    if (run->environment.services->settings->program != NULL && chassis_text_is_marked(value)) {
+        dctl_printf(run->d->err,
+                    "dctl: warning: the secret begins with a byte-order mark, and is stored as it "
+                    "is: if it is text, save it as UTF-8 without that mark, and store it again\n");
+    }
     for (const struct deploy_machine *m = run->machines; m != run->machines + run->n_machines;
          m++) {
         struct chassis_error why = {0};
