@@ -11,7 +11,7 @@
 #include "consensus/version.h"
 #include "store/seal.h"
 
-static const char checkpoint_magic[] = "DRFTCHKP";
+static const char checkpoint_magic[] = CHECKPOINT_MAGIC;
 enum {
     PREFIX_LEN = 20,
     BLOCK_HEADER_LEN = 8,

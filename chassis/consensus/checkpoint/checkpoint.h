@@ -75,6 +75,8 @@ int checkpoint_scrub(struct chassis_disk *disk, const char *path, unsigned n_sea
 int checkpoint_check_tables(struct chassis_disk *disk, const char *path, const char *const *tables,
                             unsigned n_tables, struct chassis_error *err);
 
+#define CHECKPOINT_MAGIC "DRFTCHKP"
+
 /* Verifies the file `from` and copies it to `directory` as another cluster's checkpoint. Cluster id
  * and configuration come from `identity`; index and term stay. CHASSIS_CONFIG if its tables are not
  * the first of `tables`. */

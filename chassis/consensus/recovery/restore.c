@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "auth/auth.h"
 #include "base/assert.h"
@@ -187,6 +188,27 @@ static int give_name(const struct chassis_consensus_restore *o, const char *from
     return rc != 0 ? chassis_error_code(err, rc, "rename '%s' to '%s'", from, o->directory) : 0;
 }
 
+/* Replaces the error if the file is no checkpoint at all, so that a good backup is not called damaged. */
+static void explain_other_kind(const struct chassis_consensus_restore *o, struct chassis_error *err)
+{
+    char magic[sizeof CHECKPOINT_MAGIC - 1];
+    struct chassis_file *file;
+    size_t got = 0;
+    if (o->disk->ops->open(o->disk, o->file, CHASSIS_DISK_READ, &file) < 0) {
+        return;
+    }
+    int rc = o->disk->ops->read(file, 0, magic, sizeof magic, &got);
+    o->disk->ops->close(file);
+    if (rc < 0 || memcmp(magic, CHECKPOINT_MAGIC, got) == 0) {
+        return;
+    }
+    chassis_error_set(
+        err, CHASSIS_CORRUPT,
+        "'%s' does not begin as a backup of this service: if it is compressed, unpack it first; "
+        "a backup of Catalyst needs catalyst --restore, and a *.tar needs dctl machine restore",
+        o->file);
+}
+
 int chassis_consensus_restore(const struct chassis_consensus_restore *o,
                               struct chassis_consensus_restored *ret_restored,
                               struct chassis_error *err)
@@ -208,6 +230,9 @@ int chassis_consensus_restore(const struct chassis_consensus_restore *o,
     rc = rc != 0 ? rc : give_name(o, directory, err);
     if (rc != 0) {
         (void)o->disk->ops->list(o->disk, directory, remove_one, (void *)(uintptr_t)o);
+        if (rc == CHASSIS_CORRUPT) {
+            explain_other_kind(o, err);
+        }
         return rc;
     }
     *ret_restored = restored;

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """A backup taken while clients write holds one consistent state; a new cluster starts from it."""
+import gzip
 import os
 import re
 import shutil
@@ -89,6 +90,10 @@ def damaged_or_foreign_files_are_refused(running):
         check(done.code != 0 and "bad.draft" in text and "another" in text
               and "remove" not in text,
               f"{name}: {(done.out + done.err).strip()[:160]}")
+    with open(file, "rb") as plain, gzip.open(bad, "wb") as packed:
+        shutil.copyfileobj(plain, packed)
+    done = restore(node, bad)
+    check(done.code == 1 and "unpack it" in done.err and "damaged" not in done.err, f"gzip: {done.err}")
     check(restore(node, "/no/such/file").code != 0, "a file that is not there")
     check(restore(node, file).code == 0, "the right file is still taken afterwards")
     fresh.start()
