@@ -176,6 +176,7 @@ def a_lost_platform_leads_to_its_restore(running):
                      "printf -- '--dctl-%s--\\n' begins done; exit 1")
     said = p.dctl("status", "--env", "production").err
     check("has no context" in said and advice in said, f"other commands name the restore: {said}")
+    check("has not finished, run it again" in said, "and an unfinished setup")
     p.program("ssh", SSH)
     p.unchanged_by("", 1, "has had a platform", advice, "--new-platform starts without data")
     p.unchanged_by("--new-platform --dry-run", 0, "init vm1@")
@@ -212,6 +213,9 @@ environments:
     done = p.dctl("setup", "production", "vm1", "--restore", "a.tar")
     check("ssh to vm1 failed" in done.err and "gets 'a.tar' as" in done.err, f"the cause: {done.err}")
     p.program("ssh", SSH_THAT_SUCCEEDS)
+    (p.folder / "saved").write_bytes(b"manifest" + bytes(504))
+    done = p.dctl("setup", "production", "vm1", "--restore", "saved")
+    check(done.code == 1 and "named *.tar" in done.err, f"an archive of another name: {done.err}")
     for old, new, end in ((" {old: old,\n      x: x}", " {vm1: vm1, vm3: vm3}", "\n"),
                           (" # rented\n      old: old", " # rented\n      vm1: vm1\n      vm3: vm3", "\r\n")):
         p.file.write_text(text % (old, "old", "\n        - vm3\n        - old"), newline=end)

@@ -36,7 +36,8 @@ int deploy_gateway_open(struct deploy_run *run, bool skips, struct chassis_error
     if (strstr(err->text, "No such file") != NULL) {
         return chassis_error_set(
             err, rc,
-            "%s\nif its platform is lost, dctl setup %s HOST --restore FILE brings it back",
+            "%s\nif dctl setup has not finished, run it again; if the platform is lost, "
+            "dctl setup %s HOST --restore FILE brings it back",
             DEPLOY_TEXT(d, "%s", err->text), e->name);
     }
     return rc;

@@ -66,7 +66,11 @@ static int send_sources(struct setup *s, struct host_ssh *restore, struct chassi
     const char *file = dctl_string(d, "restore");
     if (!is_archive(file)) {
         restore->command = DCTL_TEXT(d, "%s --settings=- restic:", restore->command);
-        return dctl_read_text(d, dctl_file_input(d, file), &restore->input, err);
+        if (dctl_read_text(d, dctl_file_input(d, file), &restore->input, err) != 0) {
+            return chassis_error_wrap(err, "an archive must be a file named *.tar; anything else "
+                                           "is read as the settings of restic");
+        }
+        return 0;
     }
     for (unsigned i = 0; (file = dctl_repeated(d, "restore", i)) != NULL; i++) {
         const char *copy = DCTL_TEXT(d, SENT "/%u.tar", i + 1);
