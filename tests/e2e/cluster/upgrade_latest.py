@@ -47,12 +47,7 @@ def blueprint_keeps_its_records(running):
     def work(leader, n):
         ask(leader.address, "kv", "set", f"k/{n}", "v")
         check(ask(leader.address, "kv", "list", "k/", "--keys").out.count("k/") == n, f"{n} records")
-        if cluster.nodes[-1].program != "blueprint":
-            check(dctl(leader.address, *grant).code != 0, "a new right waits for the last node")
-    cluster = running.add(processes.Cluster(3, start=False))
-    grant = "access role grant r expose services s".split()
-    upgrade(cluster, "blueprint", work)
-    wait_for("the new right", lambda: dctl(cluster.endpoint, *grant).code == 0, PATIENCE, 0.2)
+    upgrade(running.add(processes.Cluster(3, start=False)), "blueprint", work)
 
 
 @heavy(BUILDS)
@@ -88,7 +83,16 @@ def drasi_keeps_its_queries_and_timers(running):
                                "RETURN count(o) AS n", ["s"])
         rest.push("s", drasi.node(f"o{n}", "Order", open=True))
         wait_for(f"timer {n}", lambda: rest.rows("late") == [{"n": n}], PATIENCE, 0.1)
-    upgrade(drasi.cluster(running, start=False), "drasi", work)
+        if cluster.nodes[-1].program != "drasi":
+            check(add_new_query(leader) == 400, "a function that 0.8.0 lacks waits for the last node")
+
+    def add_new_query(node):
+        return drasi.Rest(node).call("PUT", "/v1/continuousQueries/new", {
+            "query": "MATCH (o:Order) RETURN drasi.trueSince(o.open, o.at) AS since",
+            "sources": {"subscriptions": [{"id": "s"}]}})[0]
+    cluster = drasi.cluster(running, start=False)
+    upgrade(cluster, "drasi", work)
+    wait_for("the new function", lambda: add_new_query(cluster.nodes[-1]) == 200, PATIENCE, 0.2)
 
 
 @heavy(BUILDS)
