@@ -216,10 +216,15 @@ def the_manuals_lines_for_nginx_pass_forms_and_sockets(running):
 
 def forms_share_the_memory_of_calls(running):
     kiosk, field = Kiosk(running, ["--service.limits.call_bytes=8MiB"]), b"a=" + b"1" * (3 << 20)
-    with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(begin_post(kiosk, "/form", ENCODED, 4 << 20, field)) for _ in range(3)]
-        same(select.select(clients, [], [], 25)[0][0].recv(12), b"HTTP/1.1 429", "three are too many")
-        wait_for("the warning", lambda: "requests get 429" in kiosk.service.output())
+
+    def is_refusal_logged():
+        """Not if the first forms had stalled by the time of the third. They then give way to it."""
+        with contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(begin_post(kiosk, "/form", ENCODED, 4 << 20, field))
+                       for _ in range(3)]
+            same(select.select(clients, [], [], 25)[0][0].recv(12), b"HTTP/1.1 429", "three are too many")
+        return "requests get 429" in kiosk.service.output()
+    wait_for("the warning", is_refusal_logged)
     wait_for("that the memory is given back",
              lambda: kiosk.ask("/named/b", field, content_type=ENCODED).status == 200)
     with begin_post(kiosk, "/form", ENCODED, 4 << 20, field + b"1" * 500_000) as first, \
