@@ -255,7 +255,7 @@ def breaks_lose_and_double_nothing(running):
 
 
 def many_repeats_are_dropped_or_reported(running):
-    mqtt, rest = Mosquitto(running, more="max_inflight_messages 1000\n"), drasi.single(running)
+    mqtt, rest = Mosquitto(running, more="max_inflight_messages 1000\nlog_type all\n"), drasi.single(running)
     proxy, saved = running.add(Proxy(mqtt.port)), Path(mqtt.directory, "mosquitto.db")
     rest.source("house", "MQTT", host="127.0.0.1", port=proxy.port, label="Sensor", topics=["a"])
     rest.query("q", ALL_OF_IT, ["house"])
@@ -268,6 +268,9 @@ def many_repeats_are_dropped_or_reported(running):
     becomes(lambda: values(rest), {"a": 600}, "the next message")
     changes = rest.status("sources", "house")["changes"]
     check(changes == 601, f"each counts once: {changes}")
+    # Messages whose acknowledgement is still on its way would become part of the backlog.
+    log = Path(mqtt.server.log)
+    wait_for("all acknowledgements", lambda: log.read_bytes().count(b"Received PUBACK") >= 601)
 
     rest.node.stop()
     mqtt.server.stop()  # a connection that it has not seen end would get the messages, and mark them as sent
