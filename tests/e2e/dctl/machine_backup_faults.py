@@ -172,7 +172,8 @@ def a_restore_names_missing_programs(running):
             touch /usr/local/bin/{{lisp,forth,serve}} /mnt/lib/draft/catalyst-mqtt.so
             echo '#!/usr/bin/env forth' >{own}/serve; dctl machine backup
             umount /usr/local/bin; rm /mnt/lib/draft/catalyst-mqtt.so""")
-        refused("n1", f"{RESTORE} {at('n1')}", "catalyst-mqtt.so for catalyst, forth for shop, lisp for web:")
+        refused("n1", f"dctl machine restore {FOLDER}/*.tar {at('n1')}",
+                "catalyst-mqtt.so for catalyst, forth for shop, lisp for web:")
         refused("n1", f"{RESTORE} --service web", "lacks lisp for web:")
         check("lacks lisp" in on("n1", f"{RESTORE} --service web --force"), "--force only warns")
 
