@@ -24,7 +24,7 @@ static bool makes_flaws; /* NULL pointers on which protobuf-c would crash */
 
 static unsigned seeds(unsigned usual)
 {
-    return test_is_long_form() ? 20 * usual : usual;
+    return test_is_long_form() ? TEST_ROUNDS(20 * usual) : usual;
 }
 
 static unsigned below(unsigned bound)
