@@ -11,6 +11,7 @@ tests_left=0     # by a quick run
 release_tests=() # options of ctest that choose among the tests of the release build
 sanitized=sanitized # the label of the end-to-end tests that run under ASan
 unsanitized='.*planted' # the simulations that do not
+too_long_for_ci='^(packages/(real_programs|ports|mixed)|e2e/machine_loss/.*)$'
 
 # run_tests PRESET [options of ctest that select tests…]
 run_tests() {
@@ -192,7 +193,8 @@ cmd_test() {
         --full) ;;
         --foreign) foreign=1 ;;
         --ci) presets=(release asan) foreign=1 DRAFT_REBUILD=1 sanitized=sanitized-in-ci
-              unsanitized+='|draco-outage' release_tests=(-LE '^quick$') ;; # .ci/run has run those
+              unsanitized+='|draco-outage'
+              release_tests=(-LE '^quick$' -E "$too_long_for_ci") ;; # .ci/run has run the quick ones
         --all) presets=(release asan tsan) foreign=1 DRAFT_REBUILD=1 DRAFT_ALL=1 ;;
         --board | --debian13 | --containers | --coverage) special=${1#--} ;;
         --one-port) special=one_port ;;

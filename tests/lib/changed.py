@@ -27,7 +27,7 @@ TESTS_OF = {
     r"chassis/(journal|streams|store)/": rf"{DISKS}|damage|failed_sync|scrub|catalyst_(cluster|repair)"
                                          r"|sim/(streams|streams-alone|catalyst)$",
     r"chassis/(consensus|replica|runtime/(cluster|repair))/": rf"^cluster/|{DISKS}|catch_up|/care$"
-                                                              r"|sim/cluster$",
+                                                              r"|machine_loss|sim/cluster$",
     r"chassis/(http|websocket)/": r"^chassis/(files|forms|half|one_port|open|slow|visitors|websocket)"
                                   r"|e2e/(buf_curl|connect|fetch|web_clients|wall_page)|outside_callers",
     r"chassis/(rpc|net|loop|os)/": r"^chassis/(?!realworld)|rpc_drain|-bundled|fuse/bundles|interop/"
