@@ -56,8 +56,12 @@ static void open_now(void *data)
 static void abandon(void)
 {
     chassis_journal_abandon(w.journal);
-    cat_groups_abandon(w.groups);
-    cat_broker_abandon(w.broker);
+    if (w.groups != NULL) { /* a stop may have got this far */
+        cat_groups_abandon(w.groups);
+    }
+    if (w.broker != NULL) {
+        cat_broker_abandon(w.broker);
+    }
     w.journal = NULL;
     w.groups = NULL;
     w.broker = NULL;

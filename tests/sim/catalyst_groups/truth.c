@@ -65,6 +65,7 @@ static void check_attempt(struct truth *t, unsigned group, unsigned event, uint3
                           .acked = r->acked,
                           .buried = true,
                           .replayed = true,
+                          .ambiguous = r->forgiven,
                           .attempts_before = MAX(r->attempts, r->attempts_before)};
         t->n_replayed++;
     } else if (r->done_ns != 0 && !r->forgiven) {
@@ -127,7 +128,8 @@ static void done(struct truth *t, struct row *r, bool acked)
     r->acked |= acked;
     r->dying = !acked;
     r->buried |= !acked;
-    r->replayable = false;
+    r->replayable = r->ambiguous; /* then the replay may be yet to come */
+    r->ambiguous = false;
     t->n_acks += acked;
 }
 

@@ -29,6 +29,7 @@ struct row { /* of one event in one group */
     bool uncertain;      /* a crash may have forgotten its last delivery */
     bool forgiven;       /* a crash may have forgotten that it is done */
     bool replayable, replayed;
+    bool ambiguous; /* what passed for its replay may have been brought back by a crash */
     unsigned letters;
 };
 struct event {
