@@ -155,11 +155,25 @@ static enum duty_progress remove_member(struct chassis_consensus *n, struct duty
     return submit(n, table);
 }
 
+/* Confirms a move once the other voters know that it is committed. If only this leader knew, they
+ * would dial the old address after its death. The member is out of reach by now, so a barrier takes
+ * the commit index to a majority without it. */
+static enum duty_progress confirm_move(struct chassis_consensus *n, struct duty *d)
+{
+    if (d->barrier_submitted) {
+        return DUTY_DONE;
+    }
+    d->barrier_submitted = reconcile_submit_barrier(n);
+    return DUTY_SUBMITTED;
+}
+
 static enum duty_progress update(struct chassis_consensus *n, struct duty *d,
                                  struct member_table *table, struct member_row *row)
 {
-    if (strcmp(row->address, d->change.address) == 0 ||
-        check_address_free(table, row->id, d->change.address, &d->error) != 0) {
+    if (strcmp(row->address, d->change.address) == 0) {
+        return confirm_move(n, d);
+    }
+    if (check_address_free(table, row->id, d->change.address, &d->error) != 0) {
         return DUTY_DONE;
     }
     if (node_alone(n) && n->members.configured.name[0] != '\0') {

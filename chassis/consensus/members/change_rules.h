@@ -14,12 +14,13 @@ struct duty {
     struct chassis_change change; /* its id is set; for ADD, when the duty is done */
     uint64_t arrived_ns;
     uint64_t arrived_index; /* the end of the log then */
+    bool barrier_submitted; /* UPDATE: since the table has the address */
     struct chassis_error error;
 };
 
 enum duty_progress {
     DUTY_WAITS,
-    DUTY_SUBMITTED, /* a table is on its way: no other duty may go on */
+    DUTY_SUBMITTED, /* an entry is on its way: no other duty may go on */
     DUTY_DONE,      /* `error` tells how */
 };
 

@@ -239,6 +239,13 @@ void reconcile_submit(struct chassis_consensus *n, struct member_table *table)
     (void)submit(n, RAFT_COMMAND, &bytes);
 }
 
+bool reconcile_submit_barrier(struct chassis_consensus *n)
+{
+    struct chassis_buf bytes = {0};
+    chassis_buf_append_le64(&bytes, 0);
+    return submit(n, RAFT_BARRIER, &bytes);
+}
+
 static void change_table(struct chassis_consensus *n, struct step step)
 {
     struct member_table table = n->members.table;
@@ -310,13 +317,9 @@ static void take_step(struct chassis_consensus *n, struct step step)
 static bool settle(struct chassis_consensus *n)
 {
     if (n->members.barrier_term != n->term) {
-        struct chassis_buf bytes = {0};
         n->members.busy_index = n->last_index;
-        if (!(n->o.injected & CHASSIS_INJECTED_NO_BARRIER)) {
-            chassis_buf_append_le64(&bytes, 0);
-            if (!submit(n, RAFT_BARRIER, &bytes)) {
-                return false;
-            }
+        if (!(n->o.injected & CHASSIS_INJECTED_NO_BARRIER) && !reconcile_submit_barrier(n)) {
+            return false;
         }
         n->members.barrier_term = n->term;
     }

@@ -12,10 +12,12 @@
 #include "consensus/node.h"
 
 /* Takes the next step. `wanted`: the caller has work of its own. True if table and configuration are
- * applied, and no step can be taken: the caller may then read both, and submit one table. */
+ * applied, and no step can be taken: the caller may then read both, and submit one entry. */
 bool reconcile_iterate(struct chassis_consensus *n, bool wanted);
 /* `table` is a changed copy of the node's. It gets the next revision. */
 void reconcile_submit(struct chassis_consensus *n, struct member_table *table);
+/* False if libraft has refused it. */
+bool reconcile_submit_barrier(struct chassis_consensus *n);
 
 /* Hands leadership over, at most once in an election timeout. */
 void reconcile_hand_over(struct chassis_consensus *n, const char *why);

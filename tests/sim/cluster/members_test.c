@@ -241,6 +241,37 @@ static void a_member_that_learns_of_its_move_introduces_itself_again(void **stat
     play(5, 2, moved_without_knowing);
 }
 
+/* The third node is cut off while the leader and the member commit the move. */
+static void the_leader_dies_after_a_move(void)
+{
+    unsigned leads = (unsigned)status_of(&c->nodes[0]).leader_id - 1;
+    struct node *leader = &c->nodes[leads], *moved = &c->nodes[(leads + 1) % 3];
+    struct node *third = &c->nodes[(leads + 2) % 3];
+    struct chassis_change move = {.kind = CHASSIS_CHANGE_UPDATE, .id = moved->id};
+    snprintf(move.address, sizeof move.address, "moved:%u", moved->index + 1);
+    write_some(leader, 1);
+    run_for(MS(200));
+    c->blocked[leader->index][third->index] = true;
+    answer.done = false;
+    chassis_consensus_change(leader->consensus, &move, 0, on_answer, NULL);
+    (void)chassis_sim_run(c->sim, MS(100 * c->config->seed), is_true, &answer.done);
+    c->blocked[leader->index][third->index] = false;
+    run_until(is_true, &answer.done);
+    assert_ok(answer.result.error.code);
+    node_crash(leader, true);
+    node_crash(moved, false);
+    snprintf(moved->address, sizeof moved->address, "%s", move.address);
+    node_start(moved);
+    run_until(votes, moved);
+    write_some(third, 1);
+    node_start(leader);
+}
+
+static void a_confirmed_move_outlives_its_leader(void **state)
+{
+    play(3, 6, the_leader_dies_after_a_move);
+}
+
 static bool knows_a_term(void *node)
 {
     return status_of(node).term != 0;
@@ -521,6 +552,7 @@ int main(void)
         cmocka_unit_test(a_node_that_was_away_finds_members_that_it_never_knew),
         cmocka_unit_test(a_node_that_was_away_finds_members_that_have_moved),
         cmocka_unit_test(a_member_that_learns_of_its_move_introduces_itself_again),
+        cmocka_unit_test(a_confirmed_move_outlives_its_leader),
         cmocka_unit_test(a_new_member_may_restart_before_its_first_entry),
         cmocka_unit_test(a_learner_that_missed_its_promotion_still_votes),
         cmocka_unit_test(an_only_voter_does_not_reuse_a_term),
