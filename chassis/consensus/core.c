@@ -190,6 +190,20 @@ static void clear_stale_answer(struct chassis_consensus *n, const struct raft_ev
     }
 }
 
+/* libraft answers a pre-vote with the term that was proposed, also if it refuses that as too low. The
+ * asker would stay behind, and if only its log is long enough, nobody could be elected. */
+static void tell_later_term(struct chassis_consensus *n, struct raft_update *update)
+{
+    for (unsigned i = 0; i < update->messages.n; i++) {
+        struct raft_message *m = &update->messages.batch[i];
+        if (m->type == RAFT_REQUEST_VOTE_RESULT &&
+            m->request_vote_result.term < raft_current_term(&n->raft)) {
+            CHASSIS_ASSERT(!m->request_vote_result.vote_granted);
+            m->request_vote_result.term = raft_current_term(&n->raft);
+        }
+    }
+}
+
 /* A lone node has nobody to send heartbeats to, and need not wake up for them. */
 static unsigned heartbeat_ms(const struct chassis_consensus *n)
 {
@@ -219,6 +233,7 @@ int core_step(struct chassis_consensus *n, struct raft_event *event)
     }
     if (rc == 0) {
         clear_stale_answer(n, event, &update);
+        tell_later_term(n, &update);
         meet_obligations(n, &update);
     }
     n->stepping = false;

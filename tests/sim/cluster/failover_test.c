@@ -1,5 +1,6 @@
 /* The promised times of a failover, in virtual time and with the default timers. A writer at a
  * follower writes without a break, and its longest wait is the pause. */
+#include "consensus/core.h"
 #include "consensus/peers/frame.h"
 #include "consensus/observer.h"
 #include "internal.h"
@@ -383,8 +384,7 @@ static void on_unconfirmed(struct chassis_proposal *p)
     assert_int_equal(p->status, CHASSIS_OUTCOME_UNKNOWN);
 }
 
-/* Nobody writes after the cut, so only the hand-over can remove the former leader's last entry. */
-static void return_with_an_uncommitted_entry(void)
+static void cut_leader_with_an_uncommitted_entry(void)
 {
     static struct chassis_proposal unconfirmed;
     s.quiet = true;
@@ -393,6 +393,12 @@ static void return_with_an_uncommitted_entry(void)
     unconfirmed = (struct chassis_proposal){.timeout_ns = MS(500), .done = on_unconfirmed};
     fill_with_a_write(&unconfirmed.command);
     chassis_consensus_propose(s.leader->consensus, &unconfirmed);
+}
+
+/* Nobody writes after the cut, so only the hand-over can remove the former leader's last entry. */
+static void return_with_an_uncommitted_entry(void)
+{
+    cut_leader_with_an_uncommitted_entry();
     run_for(MS(3000));
     s.c->side[s.leader->index] = 0;
     run_for(MS(3000));
@@ -408,6 +414,31 @@ static void return_with_an_uncommitted_entry(void)
 static void leadership_returns_to_a_node_with_an_uncommitted_entry(void **state)
 {
     each_seed(return_with_an_uncommitted_entry);
+}
+
+/* A bare majority is left. The former leader has its longest log, and the others have had two
+ * elections without a winner. So only that node can be elected, once it has learned their term. */
+static void return_two_terms_behind(void)
+{
+    struct node *nodes = s.c->nodes;
+    cut_leader_with_an_uncommitted_entry();
+    for (unsigned i = 1; i < s.c->n; i++) {
+        node_crash(&nodes[(s.leader->index + i) % s.c->n], false);
+    }
+    run_for(MS(3000));
+    s.c->side[s.leader->index] = 0;
+    for (unsigned i = 1; i <= s.c->n / 2; i++) {
+        struct node *node = &nodes[(s.leader->index + i) % s.c->n];
+        assert_ok(core_create_term(chassis_sim_disk(node->host), "/data", s.term + 2, NULL));
+        node_start(node);
+    }
+    run_for(MS(6000));
+    assert_int_equal(status_of(s.leader).role, CHASSIS_ROLE_LEADER);
+}
+
+static void the_longest_log_is_elected_although_its_term_is_behind(void **state)
+{
+    each_seed(return_two_terms_behind);
 }
 
 static unsigned complaints;
@@ -497,6 +528,7 @@ int main(void)
         cmocka_unit_test(the_leader_tells_a_dead_follower_from_a_busy_one),
         cmocka_unit_test(a_leader_that_stops_hands_over_to_a_node_that_stays),
         cmocka_unit_test(leadership_returns_to_a_node_with_an_uncommitted_entry),
+        cmocka_unit_test(the_longest_log_is_elected_although_its_term_is_behind),
         cmocka_unit_test(a_full_follower_waits_quietly_and_then_catches_up),
         cmocka_unit_test(a_full_follower_is_not_sent_its_backlog_again_and_again),
     };
