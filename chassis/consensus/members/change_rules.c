@@ -155,9 +155,8 @@ static enum duty_progress remove_member(struct chassis_consensus *n, struct duty
     return submit(n, table);
 }
 
-/* Confirms a move once the other voters know that it is committed. If only this leader knew, they
- * would dial the old address after its death. The member is out of reach by now, so a barrier takes
- * the commit index to a majority without it. */
+/* Confirms a move after a barrier, which takes the commit index to a majority. If only this leader
+ * knew that the move is committed, the others would dial the old address after its death. */
 static enum duty_progress confirm_move(struct chassis_consensus *n, struct duty *d)
 {
     if (d->barrier_submitted) {
@@ -191,6 +190,7 @@ static enum duty_progress update(struct chassis_consensus *n, struct duty *d,
         return DUTY_WAITS;
     }
     memcpy(row->address, d->change.address, sizeof row->address);
+    d->barrier_submitted = false; /* another request may have moved the member meanwhile */
     return submit(n, table);
 }
 
