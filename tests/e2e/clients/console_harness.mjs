@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import axe from "axe-core";
-import { launch, shows } from "./browser.mjs";
+import { launch, shows, texts } from "./browser.mjs";
 import { freePort, service, source, until } from "./servers.mjs";
 
 export { MARKUP, shows, texts } from "./browser.mjs";
@@ -159,6 +159,7 @@ export function flow(name, body) {
       pages.delete(shared);
     } catch (error) {
       await [...pages].at(-1)?.screenshot({ path: join(SCREENSHOTS, `failed-${name.replace(/\W+/g, "-").slice(0, 40)}.png`) }).catch(() => {});
+      for (const page of pages) problems.push(...await texts(page, "dialog[open]").catch(() => [])); // it names a refusal
       problems.splice(0).forEach((problem) => t.diagnostic(problem));
       throw error;
     } finally {

@@ -307,9 +307,14 @@ flow("a schedule is run on the page", async (open) => {
   const page = await open("#/services/orders");
   await openInstance(page);
   await press(page, "Schedules");
-  await press(page, "Run now: overdue");
-  await press(page, "Run");
-  await shows(page, ".toast", ["overdue has started."]);
+  await until("a moment without a regular run", async () => {
+    await press(page, "Run now: overdue");
+    await press(page, "Run");
+    await shows(page, ".toast p, dialog .notice", /^overdue has started\.$|a run of 'overdue' is under way/);
+    if ((await texts(page, ".toast p")).length > 0) return true;
+    await press(page, "Cancel");
+    return false;
+  });
   await row(page, "Schedules", "overdue", "every 1m", "succeeded");
   await inspect(page, "schedules");
   await press(page, "Summary");
