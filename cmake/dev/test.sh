@@ -99,11 +99,7 @@ quick_test() {
 # Installs npm's packages before the tests, whose time limits would otherwise include the wait for them.
 # If this fails, so do the tests that need the packages.
 npm_install() {
-    local folder
-    [ "$no_install" = 0 ] || return 0
-    for folder in '' azurite/; do
-        DRAFT_SOURCE=$root tests/e2e/clients/run.sh "$folder--version" >/dev/null || true
-    done
+    [ "$no_install" = 1 ] || DRAFT_SOURCE=$root tests/e2e/clients/run.sh --install || true
 }
 
 # one_port_test [PATTERN]: the end-to-end tests, with service.network.one_port in every service.

@@ -2,9 +2,14 @@
 # Install the clients once under the build tree and run one of the test files, or a client that a test
 # elsewhere drives:  run.sh NAME.test.mjs|NAME.mjs|FOLDER/NAME.mjs
 # A folder has packages of its own. A script with an absolute path runs with those of this one.
+# run.sh --install only installs, for all folders. That can take longer than a test's time limit.
 # A client that cannot be installed is a failure, not a skip.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+if [ "$1" = --install ]; then
+    versions=$(cd "$here" && printf '%s\n' package.json ./*/package.json | sed 's|^[.]/||; s|package.json$|--version|')
+    exec xargs -n 1 -P 0 -- "$here/run.sh" <<<"$versions" >/dev/null
+fi
 install=$here/install.sh
 work=$DRAFT_SOURCE/build/deps/foreign-clients
 if [[ $1 == [!/]*/* ]]; then

@@ -10,6 +10,11 @@ NPM = """#!/bin/sh
 echo npm ran
 mkdir node_modules && cp package.json node_modules/asked && ! grep -q fail package.json
 """
+WHOLE_NPM = """#!/bin/sh
+for name in $(grep '^    "' package.json | cut -d '"' -f 2); do
+    mkdir -p "node_modules/$name" && touch "node_modules/$name/package.json"
+done
+"""
 
 
 def npm_runs_once_for_all_clones(running):
@@ -39,4 +44,17 @@ def npm_runs_once_for_all_clones(running):
     check(npm_ran("a", cache=home / "npm"), "a cache that cannot be written fails nothing")
 
 
-main(npm_runs_once_for_all_clones)
+def all_clients_can_be_installed_before_their_tests(running):
+    home = Path(running.directory("a home"))
+    clients = Path(processes.SOURCE, "tests/e2e/clients")
+    (home / "npm").write_text(WHOLE_NPM)
+    (home / "npm").chmod(0o755)
+    env = {"PATH": f"{home}:{os.environ['PATH']}", "XDG_CACHE_HOME": str(home), "DRAFT_SOURCE": str(home)}
+    done = run([clients / "run.sh", "--install"], env=env)
+    check(done.code == 0, "the installation ends well")
+    installed = {file.read_text() for file in home.glob("build/deps/*/installed.json")}
+    check(len(installed) > 2 and installed == {file.read_text() for file in clients.rglob("package.json")},
+          "each folder has its packages")
+
+
+main(npm_runs_once_for_all_clones, all_clients_can_be_installed_before_their_tests)

@@ -1,4 +1,4 @@
-chassis_script_test(NAME out_of_tree KIND e2e TIMEOUT 300
+chassis_script_test(NAME out_of_tree KIND e2e TIMEOUT 900
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/out_of_tree.py)
 chassis_script_test(NAME from_source KIND e2e TIMEOUT 900
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/out_of_tree.py source)
