@@ -212,8 +212,9 @@ def a_service_keeps_its_events_while_nats_is_away(running):
     nats.server.stop()
     speak(100)
     catalyst.spawn().listening()
-    wait_for("the reason", lambda: "100 published events wait for their stream: stream 'far' is away"
-             in echo.output())
+    # The log has only the first reason of a failing check, which may be that Catalyst is away.
+    wait_for("the reason", lambda: b"100 published events wait for their stream: stream 'far' is away"
+             in processes.http(echo.url("/readyz"))[2])
     speak(10)
     wait_for("that the other stream goes on", lambda: heard("near") == said)
     nats.start()
