@@ -114,7 +114,8 @@ def the_deployer_dies_after_each_step(site, lab):
             if step == 5:
                 is_reported(site, "deployment-unfinished/subject")
             if step in (2, 4):
-                lab.dctl("rollback test")
+                printed = lab.dctl("rollback test")
+                check(("is withdrawn" in printed) == (step == 2), "before any switch, it is withdrawn")
                 (lab.home / "lab/config.yaml").write_text(old)
             else:
                 lab.deploy()

@@ -2,7 +2,6 @@
 """Switching access rules on: for the shop after a dry run, and for clusters with TLS."""
 import base64
 import json
-import os
 import re
 import shlex
 import shutil
@@ -255,6 +254,14 @@ def clusters_with_tls_keep_the_rules(running):
           "the calls of a former operator end, also relayed ones")
 
     restarted, damaged = catalyst.nodes[:2]
+    saved, in_the_way = Path(restarted.data, "access-rules"), Path(restarted.data, "access-rules.new")
+    wait_for("the end of the last save", lambda: run(["mkdir", str(in_the_way)]).code == 0)
+    change("bind", "orders", "cert:other")
+    wait_for("the failed save", lambda: b"cannot be kept for a restart" in admin(restarted, "/readyz")[2])
+    check(saved.stat().st_size == 0, "if new rules cannot be saved, a restart does not find the former ones")
+    in_the_way.rmdir()
+    wait_for("another save", lambda: saved.stat().st_size != 0)
+
     for node in (restarted, damaged):
         node.stop()
     for node in blueprint.nodes:
@@ -281,7 +288,7 @@ def clusters_with_tls_keep_the_rules(running):
     wait_for("Blueprint", lambda: orders.call(blueprint.nodes[0].listening(), f"{KV}/Get", get)[0] ==
              "PERMISSION_DENIED", 60)
     operator("access", "disable")
-    wait_for("the end of the rules", lambda: not os.path.exists(f"{restarted.data}/access-rules"))
+    wait_for("the end of the rules", lambda: not saved.exists())
     check(ann.call(restarted, *publish)[0] == "UNAUTHENTICATED" and
           door.call(blueprint.nodes[1], f"{KV}/Get", get)[0] == "OK", "switched off, the classes alone count")
 

@@ -158,6 +158,33 @@ def one_of_three_orders_and_all_serve(running):
     site.served("e.test")
 
 
+def an_unfit_last_configuration_waits_for_blueprint(running):
+    site = Site(running, Pebble(running))
+    fuse = site.fuses[0]
+    site.add("a.test")
+    serial = site.served("a.test")
+
+    def restart_is_refused(flags, why):
+        fuse.flags = flags
+        fuse.spawn().listening()
+        wait_for(why, lambda: any("cannot start haproxy with its last" in line and why in line
+                                  for line in fuse.output().splitlines()), 60)
+        check(not site.serial("a.test"), f"nothing is served after '{why}'")
+
+    site.blueprint.stop()
+    fuse.stop()
+    wait_for("the end of HAProxy", lambda: not site.serial("a.test"))
+    flags = list(fuse.flags)
+    restart_is_refused([*flags, f"--fuse.listeners.sites=https://127.0.0.1:{free_port()}"],
+                       "the listeners have changed")
+    fuse.stop()
+    with open(f"{fuse.data}/haproxy/haproxy.cfg", "a", encoding="ascii") as config:
+        config.write("no-such-keyword\n")
+    restart_is_refused(flags, "no-such-keyword")
+    site.blueprint.start()
+    check(site.served("a.test") == serial, "with Blueprint it serves again")
+
+
 def challenges_come_before_every_route(running):
     site = Site(running, Pebble(running), secrets=False)
     site.routes("add", "closed", "--host", "a.test", "--path-prefix", "/.well-known", "--priority", "100",
@@ -343,6 +370,7 @@ def a_listener_takes_many(running):
 
 if __name__ == "__main__":
     main(one_of_three_orders_and_all_serve,
+         an_unfit_last_configuration_waits_for_blueprint,
          challenges_come_before_every_route,
          a_fuse_that_cannot_verify_the_authority_orders_nothing,
          certificates_are_renewed_before_their_end,

@@ -17,6 +17,8 @@ MISTAKES = {
         ("service.network.bind_address=0.0.0.0", "plaintext"),
         ("service.network.admin_address=192.0.2.1 service.network.plaintext=true", "admin_address"),
         ("service.network.bind_port=7000 service.network.admin_port=7000", "is also"),
+        ("service.network.bind_port=7000 service.network.admin_port=7000 "
+         "service.network.admin_address=0.0.0.0 service.network.plaintext=true", "is also"),
         ("service.network.tls.certificate=/missing service.network.tls.key=/missing", "/missing"),
         ("service.data_directory=/missing/data", "data_directory"),
         (f"service.network.port_file={'a' * 300}", "too long"),
