@@ -164,6 +164,7 @@ def a_drained_leader_hands_over(running):
         before = steady.done
         wait_for("writes after the drain", lambda s=steady, b=before: s.done > b + 20 or s.error)
         steady.finish()
+        wait_for("its end", lambda o=leader: not o.alive(), 45)  # a second signal would end it at once
         code = leader.stop()
         check(code == 0, f"{leader.name} drained and ended with {code}")
         check("leadership handed over" in leader.tail(1000), "it handed over before it ended")

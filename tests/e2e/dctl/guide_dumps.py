@@ -58,7 +58,7 @@ def postgres_returns_to_its_dump(running):
     guide.succeed("dump")
     whole = guide.file.read_bytes()
     pg.sql(MIGRATION)
-    guide.file.write_bytes(whole[:-20])
+    guide.file.write_bytes(whole[:whole.index(b"large object")])  # pg_dump 17 ends with unused bytes
     check(guide.run("load", "<").code != 0 and "spoiled" in read_state(), "a load that fails changes nothing")
     guide.file.write_bytes(whole)
     guide.succeed("load")
