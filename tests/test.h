@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#undef stop /* a macro of cmocka 2 */
 
 #include <chassis/arena.h>
 

@@ -12,6 +12,7 @@
 #include "os/os.h"
 
 #include <cmocka.h>
+#undef stop /* a macro of cmocka 2 */
 
 static struct chassis_executor *executor;
 static struct chassis_fetcher *fetch;

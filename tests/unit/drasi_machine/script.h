@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#undef stop /* a macro of cmocka 2 */
 
 #include "rig.h"
 
