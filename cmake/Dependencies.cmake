@@ -8,14 +8,14 @@ if(EXISTS /var/lib/dpkg/status)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS /var/lib/dpkg/status)
 endif()
 
-function(outside_library name pkg)
+function(draft_outside_library name pkg)
     pkg_check_modules(OUTSIDE_${name} REQUIRED IMPORTED_TARGET GLOBAL ${pkg})
     add_library(outside::${name} ALIAS PkgConfig::OUTSIDE_${name})
     set(DRAFT_PKG_${name} ${pkg} PARENT_SCOPE) # for the installed package
 endfunction()
 
-outside_library(protobuf_c libprotobuf-c)
-outside_library(pcre2 libpcre2-8) # regular expressions of routes and rules
+draft_outside_library(protobuf_c libprotobuf-c)
+draft_outside_library(pcre2 libpcre2-8) # regular expressions of routes and rules
 if(DRAFT_GENERATOR_ONLY)
     return()
 endif()
@@ -23,22 +23,22 @@ endif()
 # pkgconf takes seconds to walk through all of Abseil, which a shared gRPC brings along by itself.
 set(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH} 3)
 unset(OUTSIDE_grpc_FOUND CACHE) # another version may have come since
-outside_library(grpc grpc)
+draft_outside_library(grpc grpc)
 unset(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH})
 if(OUTSIDE_grpc_VERSION VERSION_LESS 29) # the version of its core
     message(FATAL_ERROR "Draft needs gRPC 1.51 (core 29) or newer, and this one has core ${OUTSIDE_grpc_VERSION}.")
 endif()
 include(${CMAKE_CURRENT_LIST_DIR}/StaticGrpc.cmake)
-outside_library(lmdb lmdb)
-outside_library(uv libuv)
-outside_library(nghttp2 libnghttp2)
-outside_library(zlib zlib)
-outside_library(yaml yaml-0.1)
-outside_library(crypto libcrypto)
-outside_library(ssl libssl)
+draft_outside_library(lmdb lmdb)
+draft_outside_library(uv libuv)
+draft_outside_library(nghttp2 libnghttp2)
+draft_outside_library(zlib zlib)
+draft_outside_library(yaml yaml-0.1)
+draft_outside_library(crypto libcrypto)
+draft_outside_library(ssl libssl)
 if(DRAFT_TESTS)
-    outside_library(cmocka cmocka)
-    outside_library(jansson jansson) # reads JSON that our own code wrote
+    draft_outside_library(cmocka cmocka)
+    draft_outside_library(jansson jansson) # reads JSON that our own code wrote
 endif()
 
 # llhttp: the sources of the package node-llhttp, which serve every processor and become a part of the
@@ -54,12 +54,12 @@ find_path(DRAFT_LLHTTP_ROOT llhttp/llhttp.c PATHS ENV DRAFT_LLHTTP ${llhttp_plac
 set(LLHTTP_INCLUDE ${DRAFT_LLHTTP_ROOT}/include/llhttp)
 file(GLOB LLHTTP_SOURCES ${DRAFT_LLHTTP_ROOT}/llhttp/*.c)
 if(NOT LLHTTP_SOURCES)
-    pkg_check_modules(HAS_LLHTTP QUIET libllhttp)
-    if(NOT HAS_LLHTTP_FOUND)
+    pkg_check_modules(DRAFT_HAS_LLHTTP QUIET libllhttp)
+    if(NOT DRAFT_HAS_LLHTTP_FOUND)
         message(FATAL_ERROR "llhttp was not found. Install libllhttp, or set DRAFT_LLHTTP_ROOT to a folder "
             "with llhttp/llhttp.c and include/llhttp/llhttp.h (/usr/share, with Debian's node-llhttp).")
     endif()
-    outside_library(llhttp libllhttp)
+    draft_outside_library(llhttp libllhttp)
     set(LLHTTP_LIBRARY outside::llhttp)
 else() # for the list of parts of a release
     set(describe ${CMAKE_CURRENT_LIST_DIR}/package-of.sh node-llhttp ${DRAFT_LLHTTP_ROOT})
@@ -76,11 +76,11 @@ else() # for the list of parts of a release
 endif()
 
 # wslay has no file for pkg-config. Only a program that opens WebSockets depends on it.
-find_path(WSLAY_INCLUDE wslay/wslay.h)
-find_library(WSLAY_LIBRARY wslay)
-if(WSLAY_INCLUDE AND WSLAY_LIBRARY)
+find_path(DRAFT_WSLAY_INCLUDE wslay/wslay.h)
+find_library(DRAFT_WSLAY_LIBRARY wslay)
+if(DRAFT_WSLAY_INCLUDE AND DRAFT_WSLAY_LIBRARY)
     add_library(outside::wslay INTERFACE IMPORTED GLOBAL)
-    target_link_libraries(outside::wslay INTERFACE -Wl,--push-state,--as-needed,${WSLAY_LIBRARY},--pop-state)
+    target_link_libraries(outside::wslay INTERFACE -Wl,--push-state,--as-needed,${DRAFT_WSLAY_LIBRARY},--pop-state)
 else()
     message(STATUS "No wslay (libwslay-dev): WebSockets are left out")
 endif()
@@ -91,25 +91,25 @@ if(CMAKE_CROSSCOMPILING)
     set(DRAFT_RAFT_ROOT "${CMAKE_SYSROOT}/usr" CACHE PATH "Where libraft is")
 endif()
 set(DRAFT_RAFT_ROOT "${PROJECT_SOURCE_DIR}/build/deps/raft/usr" CACHE PATH "Where libraft is")
-unset(RAFT_INCLUDE CACHE) # the right one may have come since
-unset(RAFT_LIBRARY CACHE)
-find_path(RAFT_INCLUDE raft.h HINTS "${DRAFT_RAFT_ROOT}/include")
-find_library(RAFT_LIBRARY libraft.a HINTS "${DRAFT_RAFT_ROOT}/lib"
+unset(DRAFT_RAFT_INCLUDE CACHE) # the right one may have come since
+unset(DRAFT_RAFT_LIBRARY CACHE)
+find_path(DRAFT_RAFT_INCLUDE raft.h HINTS "${DRAFT_RAFT_ROOT}/include")
+find_library(DRAFT_RAFT_LIBRARY libraft.a HINTS "${DRAFT_RAFT_ROOT}/lib"
     PATH_SUFFIXES ${CMAKE_LIBRARY_ARCHITECTURE})
-if(RAFT_INCLUDE)
-    file(STRINGS "${RAFT_INCLUDE}/raft.h" raft_version REGEX "^#define RAFT_VERSION_[A-Z]+ +[0-9]")
+if(DRAFT_RAFT_INCLUDE)
+    file(STRINGS "${DRAFT_RAFT_INCLUDE}/raft.h" raft_version REGEX "^#define RAFT_VERSION_[A-Z]+ +[0-9]")
     string(REGEX MATCHALL "[0-9]+" raft_version "${raft_version}")
 endif()
-if(NOT RAFT_LIBRARY OR NOT raft_version STREQUAL "0;22;1")
+if(NOT DRAFT_RAFT_LIBRARY OR NOT raft_version STREQUAL "0;22;1")
     message(FATAL_ERROR "libraft 0.22.1 is neither installed nor in DRAFT_RAFT_ROOT "
         "(${DRAFT_RAFT_ROOT}). Run one of:\n"
         "  ${PROJECT_SOURCE_DIR}/dev deps\n  apt-get install libraft-dev    (Debian 13)\n"
         "  apt-get install -t bookworm-backports libraft-dev    (Debian 12)")
 endif()
-add_library(outside_raft STATIC IMPORTED GLOBAL)
-set_target_properties(outside_raft PROPERTIES IMPORTED_LOCATION ${RAFT_LIBRARY}
-    INTERFACE_SYSTEM_INCLUDE_DIRECTORIES ${RAFT_INCLUDE} INTERFACE_INCLUDE_DIRECTORIES ${RAFT_INCLUDE})
-add_library(outside::raft ALIAS outside_raft)
+add_library(draft_outside_raft STATIC IMPORTED GLOBAL)
+set_target_properties(draft_outside_raft PROPERTIES IMPORTED_LOCATION ${DRAFT_RAFT_LIBRARY}
+    INTERFACE_SYSTEM_INCLUDE_DIRECTORIES ${DRAFT_RAFT_INCLUDE} INTERFACE_INCLUDE_DIRECTORIES ${DRAFT_RAFT_INCLUDE})
+add_library(outside::raft ALIAS draft_outside_raft)
 
 # nanopb and mbedTLS as sources, for the device library. Without them it is left out. The glob makes a
 # configured tree notice that ./dev has fetched them.
@@ -118,12 +118,12 @@ set(DRAFT_MBEDTLS_ROOT "${PROJECT_SOURCE_DIR}/build/deps/mbedtls" CACHE PATH "So
 file(GLOB nanopb_sources CONFIGURE_DEPENDS "${DRAFT_NANOPB_ROOT}/pb_*.c")
 file(GLOB mbedtls_sources CONFIGURE_DEPENDS "${DRAFT_MBEDTLS_ROOT}/library/*.c")
 if(nanopb_sources AND mbedtls_sources)
-    add_library(outside_nanopb STATIC EXCLUDE_FROM_ALL ${nanopb_sources})
-    target_include_directories(outside_nanopb SYSTEM PUBLIC ${DRAFT_NANOPB_ROOT})
+    add_library(draft_outside_nanopb STATIC EXCLUDE_FROM_ALL ${nanopb_sources})
+    target_include_directories(draft_outside_nanopb SYSTEM PUBLIC ${DRAFT_NANOPB_ROOT})
     list(FILTER mbedtls_sources INCLUDE REGEX
         "/(aes|ccm|cipher|constant_time|ctr_drbg|md|memory|platform|sha256|ssl)(_[a-z0-9_]+)?\\.c$")
-    add_library(outside_mbedtls STATIC EXCLUDE_FROM_ALL ${mbedtls_sources})
-    target_include_directories(outside_mbedtls SYSTEM PUBLIC ${DRAFT_MBEDTLS_ROOT}/include)
+    add_library(draft_outside_mbedtls STATIC EXCLUDE_FROM_ALL ${mbedtls_sources})
+    target_include_directories(draft_outside_mbedtls SYSTEM PUBLIC ${DRAFT_MBEDTLS_ROOT}/include)
 else()
     message(STATUS "No sources of nanopb and mbedTLS (./dev deps): the device library is left out")
 endif()

@@ -64,7 +64,7 @@ add_custom_command(OUTPUT libchassis.a libchassis_test.a record.h
     DEPENDS chassis chassis_test_kit cmake/hide-symbols.sh cmake/replica-header.sh VERBATIM)
 add_custom_target(chassis_installed ALL DEPENDS libchassis.a)
 install(FILES ${PROJECT_BINARY_DIR}/libchassis.a DESTINATION ${CMAKE_INSTALL_LIBDIR})
-install(FILES ${RAFT_LIBRARY} ${PROJECT_BINARY_DIR}/libchassis_test.a
+install(FILES ${DRAFT_RAFT_LIBRARY} ${PROJECT_BINARY_DIR}/libchassis_test.a
     DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
 install(DIRECTORY chassis/include/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/wkt.gen/google

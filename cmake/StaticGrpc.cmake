@@ -6,7 +6,7 @@
 include(CheckCSourceCompiles)
 
 # A package gives its files the date of its build, so Ninja would miss an update. `record` changes with one.
-function(record_dates record)
+function(draft_record_dates record)
     set(dates "")
     foreach(archive IN LISTS ARGN)
         file(TIMESTAMP "${archive}" date UTC)
@@ -19,7 +19,7 @@ function(record_dates record)
     endif()
 endfunction()
 
-function(offer_static_grpc)
+function(draft_offer_static_grpc)
     get_property(shared TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_LIBRARIES)
     list(GET shared 0 libgrpc)
     cmake_path(GET libgrpc PARENT_PATH folder)
@@ -27,7 +27,7 @@ function(offer_static_grpc)
     set(archives grpc gpr upb address_sorting re2)
     list(TRANSFORM archives REPLACE ".+" "${folder}/lib\\0.a")
     set(record "${PROJECT_BINARY_DIR}/static-grpc.dates")
-    record_dates("${record}" ${archives} ${abseil})
+    draft_record_dates("${record}" ${archives} ${abseil})
     set(CMAKE_REQUIRED_LIBRARIES -Wl,--start-group ${archives} ${abseil} -Wl,--end-group
         -l:libstdc++.so.6 -lcares -lz -lssl -lcrypto -lm)
     check_c_source_compiles("void grpc_init(void); int main(void) { grpc_init(); }" DRAFT_HAS_STATIC_GRPC)
@@ -42,5 +42,5 @@ function(offer_static_grpc)
 endfunction()
 
 if(DRAFT_STATIC_DCTL AND NOT CMAKE_CROSSCOMPILING)
-    offer_static_grpc()
+    draft_offer_static_grpc()
 endif()

@@ -1,4 +1,4 @@
-# draft_web_files(NAME URL_PATH=FILE…): a library that holds the files, as `NAME_files` and `NAME_n_files`.
+# draft_web_files(NAME URL_PATH=FILE…): the library draft_NAME, which holds the files, as `NAME_files` and `NAME_n_files`.
 # Its `void NAME_add(struct chassis *)` serves them. As a script, this file writes that library's source.
 # draft_web_page(NAME SCREEN_FILE…): the same for a service's own page: this folder, the console's frame, and
 # some files of its screens. Paths are those below services/, so imports are the same on disk and in a browser.
@@ -7,8 +7,8 @@ if(NOT CMAKE_SCRIPT_MODE_FILE)
         list(TRANSFORM ARGN REPLACE "^/[^=]*=" "" OUTPUT_VARIABLE files)
         add_custom_command(OUTPUT ${name}.c DEPENDS ${files} ${CMAKE_CURRENT_FUNCTION_LIST_FILE} VERBATIM
             COMMAND ${CMAKE_COMMAND} -DNAME=${name} "-DFILES=${ARGN}" -P ${CMAKE_CURRENT_FUNCTION_LIST_FILE})
-        add_library(${name} STATIC ${CMAKE_CURRENT_BINARY_DIR}/${name}.c)
-        target_link_libraries(${name} PRIVATE draft_options chassis)
+        add_library(draft_${name} STATIC ${CMAKE_CURRENT_BINARY_DIR}/${name}.c)
+        target_link_libraries(draft_${name} PRIVATE draft_options chassis)
     endfunction()
 
     function(draft_web_page name)

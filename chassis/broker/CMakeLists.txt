@@ -4,12 +4,12 @@ chassis_module(NAME broker LAYER 4
     DEPS base log metrics os proto rpc LIBS draft_proto_events draft_proto_actors)
 
 # The rules of the engine for Kafka, which need no librdkafka.
-add_library(broker_kafka_rules STATIC kafka/filters.c kafka/record.c kafka/settings.c kafka/window.c)
-set_target_properties(broker_kafka_rules PROPERTIES POSITION_INDEPENDENT_CODE ON)
-target_link_libraries(broker_kafka_rules PRIVATE draft_options PUBLIC chassis_base)
+add_library(draft_broker_kafka_rules STATIC kafka/filters.c kafka/record.c kafka/settings.c kafka/window.c)
+set_target_properties(draft_broker_kafka_rules PROPERTIES POSITION_INDEPENDENT_CODE ON)
+target_link_libraries(draft_broker_kafka_rules PRIVATE draft_options PUBLIC chassis_base)
 
-pkg_check_modules(BROKER_kafka QUIET IMPORTED_TARGET GLOBAL rdkafka>=2.0)
-if(NOT BROKER_kafka_FOUND)
+pkg_check_modules(DRAFT_BROKER_kafka QUIET IMPORTED_TARGET GLOBAL rdkafka>=2.0)
+if(NOT DRAFT_BROKER_kafka_FOUND)
     message(STATUS "no broker-kafka.so: librdkafka 2 is not installed")
     return()
 endif()
@@ -18,4 +18,4 @@ add_library(broker-kafka MODULE kafka/client.c kafka/fetch.c kafka/group.c kafka
 set_target_properties(broker-kafka PROPERTIES PREFIX "" C_VISIBILITY_PRESET hidden
     LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
 target_link_options(broker-kafka PRIVATE -Wl,--exclude-libs,ALL)
-target_link_libraries(broker-kafka PRIVATE draft_options broker_kafka_rules chassis_os PkgConfig::BROKER_kafka)
+target_link_libraries(broker-kafka PRIVATE draft_options draft_broker_kafka_rules chassis_os PkgConfig::DRAFT_BROKER_kafka)

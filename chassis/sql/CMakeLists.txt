@@ -5,9 +5,9 @@ chassis_module(NAME sql LAYER 7
     DEPS base log metrics os proto auth trace rpc broker runtime)
 
 # A service exports nothing, so an engine has its own copy of what it uses of the chassis.
-function(sql_engine name package)
-    pkg_check_modules(SQL_${name} QUIET IMPORTED_TARGET ${package})
-    if(NOT SQL_${name}_FOUND)
+function(draft_sql_engine name package)
+    pkg_check_modules(DRAFT_SQL_${name} QUIET IMPORTED_TARGET ${package})
+    if(NOT DRAFT_SQL_${name}_FOUND)
         message(STATUS "no sql-${name}.so: ${package} is not installed")
         return()
     endif()
@@ -15,8 +15,8 @@ function(sql_engine name package)
     set_target_properties(sql-${name} PROPERTIES PREFIX "" C_VISIBILITY_PRESET hidden
         LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
     target_link_options(sql-${name} PRIVATE -Wl,--exclude-libs,ALL)
-    target_link_libraries(sql-${name} PRIVATE draft_options chassis_base chassis_os m PkgConfig::SQL_${name})
+    target_link_libraries(sql-${name} PRIVATE draft_options chassis_base chassis_os m PkgConfig::DRAFT_SQL_${name})
 endfunction()
-sql_engine(sqlite sqlite3>=3.38 engines/sqlite.c engines/sqlite_constraints.c scan.c)
-sql_engine(postgres libpq>=14 engines/postgres.c engines/postgres_job.c engines/postgres_types.c
+draft_sql_engine(sqlite sqlite3>=3.38 engines/sqlite.c engines/sqlite_constraints.c scan.c)
+draft_sql_engine(postgres libpq>=14 engines/postgres.c engines/postgres_job.c engines/postgres_types.c
     engines/postgres_values.c scan.c)

@@ -3,5 +3,5 @@ if(TARGET outside::wslay)
         SOURCES frames.c handlers.c handshake.c queue.c route.c socket.c topics.c
         DEPS base log os auth rpc http runtime
         LIBS outside::wslay)
-    target_include_directories(chassis_websocket SYSTEM PRIVATE ${WSLAY_INCLUDE})
+    target_include_directories(chassis_websocket SYSTEM PRIVATE ${DRAFT_WSLAY_INCLUDE})
 endif()

@@ -4,12 +4,12 @@ foreach(folder event filter broker engines groups push mqtt devices sites rpc)
 endforeach()
 
 # Everything but main and rpc/, so that tests and the simulation link the very same objects.
-add_library(catalyst_core INTERFACE)
-target_link_libraries(catalyst_core INTERFACE catalyst_groups catalyst_broker catalyst_filter
-    catalyst_event)
+add_library(draft_catalyst_core INTERFACE)
+target_link_libraries(draft_catalyst_core INTERFACE draft_catalyst_groups draft_catalyst_broker draft_catalyst_filter
+    draft_catalyst_event)
 
-chassis_service(NAME catalyst SOURCES main.c term.c LIBS catalyst_rpc catalyst_core catalyst_push catalyst_engines
-    catalyst_mqtt)
+chassis_service(NAME catalyst SOURCES main.c term.c LIBS draft_catalyst_rpc draft_catalyst_core draft_catalyst_push draft_catalyst_engines
+    draft_catalyst_mqtt)
 target_link_options(catalyst PRIVATE LINKER:--dynamic-list=${CMAKE_CURRENT_SOURCE_DIR}/engines/exports.list)
 set_property(TARGET catalyst APPEND PROPERTY LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/engines/exports.list)
 draft_order_functions(catalyst)

@@ -1,14 +1,14 @@
 add_subdirectory(survey)
 
 # dctl links this one too.
-add_library(console_traces STATIC traces/gather.c)
-target_include_directories(console_traces PUBLIC ${PROJECT_SOURCE_DIR}/services)
-target_link_libraries(console_traces PRIVATE draft_options PUBLIC chassis_rpc draft_proto_process)
+add_library(draft_console_traces STATIC traces/gather.c)
+target_include_directories(draft_console_traces PUBLIC ${PROJECT_SOURCE_DIR}/services)
+target_link_libraries(draft_console_traces PRIVATE draft_options PUBLIC chassis_rpc draft_proto_process)
 
 # A library, so that tests link the very same objects.
-add_library(console_rules STATIC sessions/browser.c sessions/model.c targets/described.c targets/redact.c)
-target_include_directories(console_rules PUBLIC ${PROJECT_SOURCE_DIR}/services)
-target_link_libraries(console_rules PRIVATE draft_options PUBLIC chassis_rpc)
+add_library(draft_console_rules STATIC sessions/browser.c sessions/model.c targets/described.c targets/redact.c)
+target_include_directories(draft_console_rules PUBLIC ${PROJECT_SOURCE_DIR}/services)
+target_link_libraries(draft_console_rules PRIVATE draft_options PUBLIC chassis_rpc)
 
 set(pairs "")
 foreach(folder web login)
@@ -24,5 +24,5 @@ draft_web_files(console_web ${pairs})
 chassis_service(NAME console
     SOURCES main.c rpc/caller.c rpc/files.c rpc/overview.c rpc/relay.c rpc/service.c rpc/trace.c
         targets/contract.c targets/plan.c targets/registry.c targets/targets.c
-    LIBS console_rules console_survey console_traces console_web draft_proto_console)
+    LIBS draft_console_rules draft_console_survey draft_console_traces draft_console_web draft_proto_console)
 target_compile_definitions(console PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")

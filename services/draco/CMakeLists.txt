@@ -1,9 +1,9 @@
-# draco_part(NAME sources… [LIBS …]) makes the library draco_NAME.
-function(draco_part name)
+# draft_draco_part(NAME sources… [LIBS …]) makes the library draft_draco_NAME.
+function(draft_draco_part name)
     cmake_parse_arguments(ARG "" "" "LIBS" ${ARGN})
-    add_library(draco_${name} STATIC ${ARG_UNPARSED_ARGUMENTS})
-    target_include_directories(draco_${name} PUBLIC ${PROJECT_SOURCE_DIR}/services)
-    target_link_libraries(draco_${name} PRIVATE draft_options
+    add_library(draft_draco_${name} STATIC ${ARG_UNPARSED_ARGUMENTS})
+    target_include_directories(draft_draco_${name} PUBLIC ${PROJECT_SOURCE_DIR}/services)
+    target_link_libraries(draft_draco_${name} PRIVATE draft_options
         PUBLIC ${ARG_LIBS} chassis_replica draft_proto_extensions)
 endfunction()
 
@@ -14,5 +14,5 @@ foreach(list IN LISTS lists)
 endforeach()
 
 # The state machine and its leader. The simulation runs these very objects.
-draco_part(core schema.c LIBS draco_executions draco_identity draco_leader)
-chassis_service(NAME draco SOURCES main.c LIBS draco_agents draco_rest draco_web)
+draft_draco_part(core schema.c LIBS draft_draco_executions draft_draco_identity draft_draco_leader)
+chassis_service(NAME draco SOURCES main.c LIBS draft_draco_agents draft_draco_rest draft_draco_web)

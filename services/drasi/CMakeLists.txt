@@ -8,9 +8,9 @@ endif()
 add_compile_options(-fno-semantic-interposition)
 
 # A plugin is built if pkg-config finds its client library.
-function(drasi_plugin name pkg)
-    pkg_check_modules(DRASI_${name} QUIET IMPORTED_TARGET ${pkg})
-    if(NOT DRASI_${name}_FOUND)
+function(draft_drasi_plugin name pkg)
+    pkg_check_modules(DRAFT_DRASI_${name} QUIET IMPORTED_TARGET ${pkg})
+    if(NOT DRAFT_DRASI_${name}_FOUND)
         message(STATUS "no drasi-${name}.so: ${pkg} is not installed")
         return()
     endif()
@@ -19,7 +19,7 @@ function(drasi_plugin name pkg)
         LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
     target_include_directories(drasi-${name} PRIVATE ${PROJECT_SOURCE_DIR}/services
         ${PROJECT_SOURCE_DIR}/chassis ${PROJECT_SOURCE_DIR}/chassis/include)
-    target_link_libraries(drasi-${name} PRIVATE draft_options PkgConfig::DRASI_${name})
+    target_link_libraries(drasi-${name} PRIVATE draft_options PkgConfig::DRAFT_DRASI_${name})
 endfunction()
 
 # One library for each folder.
@@ -29,10 +29,10 @@ foreach(list IN LISTS lists)
     add_subdirectory(${folder})
 endforeach()
 
-add_library(drasi_naive STATIC operators/naive.c operators/naive_graph.c operators/naive_group.c
+add_library(draft_drasi_naive STATIC operators/naive.c operators/naive_graph.c operators/naive_group.c
     operators/naive_history.c operators/naive_match.c)
-target_link_libraries(drasi_naive PRIVATE draft_options PUBLIC drasi_language)
+target_link_libraries(draft_drasi_naive PRIVATE draft_options PUBLIC draft_drasi_language)
 
-chassis_service(NAME drasi SOURCES main.c LIBS drasi_rpc drs_web)
+chassis_service(NAME drasi SOURCES main.c LIBS draft_drasi_rpc draft_drs_web)
 set_target_properties(drasi PROPERTIES ENABLE_EXPORTS TRUE) # for plugins
 target_link_options(drasi PRIVATE LINKER:--undefined=chassis_siphash) # only a plugin calls it

@@ -6,10 +6,10 @@ foreach(list IN LISTS lists)
 endforeach()
 
 # A library, so that tests link the very same objects.
-add_library(fuse_statics STATIC listeners.c secrets.c statics.c)
-target_include_directories(fuse_statics PUBLIC ${PROJECT_SOURCE_DIR}/services)
-target_link_libraries(fuse_statics PRIVATE draft_options PUBLIC fuse_resources chassis_auth)
+add_library(draft_fuse_statics STATIC listeners.c secrets.c statics.c)
+target_include_directories(draft_fuse_statics PUBLIC ${PROJECT_SOURCE_DIR}/services)
+target_link_libraries(draft_fuse_statics PRIVATE draft_options PUBLIC draft_fuse_resources chassis_auth)
 
 chassis_service(NAME fuse SOURCES core.c measure.c handshakes.c local_haproxy.c lookups.c main.c
-    LIBS fuse_acme fuse_rpc fuse_blueprint fuse_xds_rpc fuse_statics fuse_haproxy)
+    LIBS draft_fuse_acme draft_fuse_rpc draft_fuse_blueprint draft_fuse_xds_rpc draft_fuse_statics draft_fuse_haproxy)
 draft_order_functions(fuse)

@@ -20,7 +20,7 @@ target_link_libraries(test_http PRIVATE draft_options PUBLIC test_support)
 
 add_library(test_catalyst_forms STATIC event_edit.c sql_print.c)
 target_include_directories(test_catalyst_forms PUBLIC ${PROJECT_SOURCE_DIR}/tests)
-target_link_libraries(test_catalyst_forms PRIVATE draft_options PUBLIC catalyst_filter)
+target_link_libraries(test_catalyst_forms PRIVATE draft_options PUBLIC draft_catalyst_filter)
 
 if(OUTSIDE_cmocka_VERSION VERSION_GREATER 1.1.5) # its assert_string_equal no longer casts
     target_compile_options(test_support INTERFACE -Wno-pointer-sign)

@@ -8,7 +8,7 @@ add_library(chassis::test ALIAS chassis_test_kit)
 target_link_libraries(chassis_test_kit PRIVATE draft_options PUBLIC chassis::chassis)
 if(TARGET sql-sqlite)
     set_source_files_properties(sqlite.c PROPERTIES COMPILE_DEFINITIONS KIT_HAS_SQLITE
-        INCLUDE_DIRECTORIES "${SQL_sqlite_INCLUDE_DIRS}")
+        INCLUDE_DIRECTORIES "${DRAFT_SQL_sqlite_INCLUDE_DIRS}")
 endif()
 
 # The linker's option for each WRAP(type, name, …) and WRAP_TIME(type, name, symbol64, …).

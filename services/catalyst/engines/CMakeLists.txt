@@ -1,13 +1,13 @@
 # The loader belongs to the service; each engine is a plugin beside it, lib/draft in the build
 # directory as after installation. A plugin takes the functions of exports.list from the service.
-add_library(catalyst_engines STATIC engines.c load.c)
-target_include_directories(catalyst_engines PUBLIC ${PROJECT_SOURCE_DIR}/services)
-target_link_libraries(catalyst_engines PRIVATE draft_options
-    PUBLIC catalyst_broker chassis_base chassis_config chassis_log chassis_os)
+add_library(draft_catalyst_engines STATIC engines.c load.c)
+target_include_directories(draft_catalyst_engines PUBLIC ${PROJECT_SOURCE_DIR}/services)
+target_link_libraries(draft_catalyst_engines PRIVATE draft_options
+    PUBLIC draft_catalyst_broker chassis_base chassis_config chassis_log chassis_os)
 
-function(catalyst_engine name pkg)
-    pkg_check_modules(ENGINE_${name} QUIET IMPORTED_TARGET GLOBAL ${pkg})
-    if(NOT ENGINE_${name}_FOUND)
+function(draft_catalyst_engine name pkg)
+    pkg_check_modules(DRAFT_ENGINE_${name} QUIET IMPORTED_TARGET GLOBAL ${pkg})
+    if(NOT DRAFT_ENGINE_${name}_FOUND)
         message(STATUS "no engine '${name}': ${pkg} is not installed")
         return()
     endif()
@@ -17,7 +17,7 @@ function(catalyst_engine name pkg)
     target_include_directories(catalyst-engine-${name} PRIVATE ${PROJECT_SOURCE_DIR}/services
         ${PROJECT_SOURCE_DIR}/chassis ${PROJECT_SOURCE_DIR}/chassis/include)
     target_link_libraries(catalyst-engine-${name} PRIVATE draft_options
-        PkgConfig::ENGINE_${name})
+        PkgConfig::DRAFT_ENGINE_${name})
 endfunction()
-catalyst_engine(nats libnats nats.c nats_api.c nats_claim.c nats_store.c)
-catalyst_engine(kafka rdkafka kafka.c kafka_client.c kafka_topic.c)
+draft_catalyst_engine(nats libnats nats.c nats_api.c nats_claim.c nats_store.c)
+draft_catalyst_engine(kafka rdkafka kafka.c kafka_client.c kafka_topic.c)

@@ -1,1 +1,1 @@
-draco_part(adapters adapters.c LIBS draco_io)
+draft_draco_part(adapters adapters.c LIBS draft_draco_io)

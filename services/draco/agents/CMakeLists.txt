@@ -1,1 +1,1 @@
-draco_part(agents after.c gateway.c scheduler.c LIBS draco_rpc draco_http_json)
+draft_draco_part(agents after.c gateway.c scheduler.c LIBS draft_draco_rpc draft_draco_http_json)

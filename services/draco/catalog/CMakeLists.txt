@@ -1,1 +1,1 @@
-draco_part(catalog lookup.c model.c names.c values.c)
+draft_draco_part(catalog lookup.c model.c names.c values.c)

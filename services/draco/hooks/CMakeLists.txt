@@ -1,1 +1,1 @@
-draco_part(hooks hooks.c LIBS draco_io)
+draft_draco_part(hooks hooks.c LIBS draft_draco_io)

@@ -1,1 +1,1 @@
-draco_part(io io.c services.c LIBS chassis_fetch draco_identity)
+draft_draco_part(io io.c services.c LIBS chassis_fetch draft_draco_identity)

@@ -1,1 +1,1 @@
-draco_part(json parse.c print.c)
+draft_draco_part(json parse.c print.c)

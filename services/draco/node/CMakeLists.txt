@@ -1,2 +1,2 @@
-draco_part(leader heartbeats.c index.c leader.c LIBS draco_executions)
-draco_part(node changes.c events.c metrics.c node.c LIBS draco_core draco_objects)
+draft_draco_part(leader heartbeats.c index.c leader.c LIBS draft_draco_executions)
+draft_draco_part(node changes.c events.c metrics.c node.c LIBS draft_draco_core draft_draco_objects)

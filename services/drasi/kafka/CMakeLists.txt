@@ -1,1 +1,1 @@
-drasi_plugin(kafka rdkafka client.c source.c)
+draft_drasi_plugin(kafka rdkafka client.c source.c)

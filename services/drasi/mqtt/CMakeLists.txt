@@ -1,4 +1,4 @@
-drasi_plugin(mqtt libmosquitto client.c filters.c message.c retained.c source.c)
+draft_drasi_plugin(mqtt libmosquitto client.c filters.c message.c retained.c source.c)
 if(TARGET drasi-mqtt)
-    target_link_libraries(drasi-mqtt PRIVATE mqtt_client)
+    target_link_libraries(drasi-mqtt PRIVATE draft_mqtt_client)
 endif()

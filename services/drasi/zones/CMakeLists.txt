@@ -1,2 +1,2 @@
-add_library(drasi_zones STATIC tzdata.c)
-target_link_libraries(drasi_zones PRIVATE draft_options PUBLIC drasi_language chassis_log chassis_os)
+add_library(draft_drasi_zones STATIC tzdata.c)
+target_link_libraries(draft_drasi_zones PRIVATE draft_options PUBLIC draft_drasi_language chassis_log chassis_os)

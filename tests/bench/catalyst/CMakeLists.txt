@@ -1,2 +1,2 @@
 add_executable(bench_broker broker_bench.c)
-target_link_libraries(bench_broker PRIVATE draft_options bench_rig catalyst_broker)
+target_link_libraries(bench_broker PRIVATE draft_options bench_rig draft_catalyst_broker)

@@ -1,2 +1,2 @@
 add_executable(bench_event event_bench.c)
-target_link_libraries(bench_event PRIVATE draft_options bench_lib catalyst_filter chassis_base)
+target_link_libraries(bench_event PRIVATE draft_options bench_lib draft_catalyst_filter chassis_base)

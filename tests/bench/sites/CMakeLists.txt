@@ -1,2 +1,2 @@
 add_executable(sites_load sites_load.c)
-target_link_libraries(sites_load PRIVATE draft_options catalyst_site_link)
+target_link_libraries(sites_load PRIVATE draft_options draft_catalyst_site_link)

@@ -1,2 +1,2 @@
-chassis_fuzz(NAME cloudevent_json SOURCES cloudevent_json_fuzz.c DEPS base LIBS catalyst_event
+chassis_fuzz(NAME cloudevent_json SOURCES cloudevent_json_fuzz.c DEPS base LIBS draft_catalyst_event
     CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)

@@ -1,1 +1,1 @@
-chassis_fuzz(NAME dctl_update SOURCES update_fuzz.c LIBS dctl_core CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)
+chassis_fuzz(NAME dctl_update SOURCES update_fuzz.c LIBS draft_dctl_core CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)

@@ -1,2 +1,2 @@
-chassis_fuzz(NAME drasi_middleware SOURCES middleware_fuzz.c LIBS drasi_middleware
+chassis_fuzz(NAME drasi_middleware SOURCES middleware_fuzz.c LIBS draft_drasi_middleware
     CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)

@@ -1,2 +1,2 @@
 chassis_fuzz(NAME drasi-push SOURCES push_fuzz.c
-    DEPS base LIBS drasi_rpc CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)
+    DEPS base LIBS draft_drasi_rpc CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)

@@ -1,2 +1,2 @@
-chassis_fuzz(NAME drasi_query SOURCES query_fuzz.c LIBS drasi_naive
+chassis_fuzz(NAME drasi_query SOURCES query_fuzz.c LIBS draft_drasi_naive
     CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)

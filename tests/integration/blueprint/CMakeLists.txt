@@ -1,3 +1,3 @@
 chassis_test(NAME blueprint_link KIND integration SOURCES link_test.c
     ../../unit/blueprint/kv_fixture.c ../../unit/replica/array_store.c DEPS loop
-    LIBS blueprint_rpc test_fakes)
+    LIBS draft_blueprint_rpc test_fakes)

@@ -4,7 +4,7 @@ if(TARGET catalyst-engine-nats AND TARGET catalyst-engine-kafka)
         list(APPEND sources c11_threads.c)
     endif()
     chassis_test(NAME catalyst-engines KIND integration SOURCES ${sources} DEPS os log
-        LIBS catalyst_engines PkgConfig::ENGINE_kafka)
+        LIBS draft_catalyst_engines PkgConfig::DRAFT_ENGINE_kafka)
     set_target_properties(test_integration_catalyst_engines PROPERTIES ENABLE_EXPORTS TRUE)
     target_link_options(test_integration_catalyst_engines PRIVATE LINKER:-u,lex_init) # for the plugin
     target_compile_definitions(test_integration_catalyst_engines PRIVATE

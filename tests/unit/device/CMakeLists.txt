@@ -8,6 +8,6 @@ get_target_property(sources draft_device SOURCES)
 list(TRANSFORM sources PREPEND ${PROJECT_SOURCE_DIR}/chassis/device/)
 foreach(unit 4 8 32) # bytes that the flash programs at once
     chassis_test(NAME device-${unit} KIND unit SOURCES device_test.c ${sources} DEPS base
-        LIBS outside_nanopb draft_proto_device)
+        LIBS draft_outside_nanopb draft_proto_device)
     target_compile_definitions(test_unit_device_${unit} PRIVATE DRAFT_UNIT=${unit})
 endforeach()

@@ -1,4 +1,4 @@
 chassis_test(NAME draco_catalog KIND unit SOURCES limits_test.c ../replica/array_store.c
-    LIBS draco_rpc)
+    LIBS draft_draco_rpc)
 chassis_test(NAME draco_names KIND unit SOURCES names_test.c ../replica/array_store.c
-    LIBS draco_rpc)
+    LIBS draft_draco_rpc)

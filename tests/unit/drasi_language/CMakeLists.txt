@@ -1,9 +1,9 @@
 foreach(name decimal expression middleware naive query review value)
     chassis_test(NAME drasi-${name} KIND unit SOURCES ${name}_test.c
-        LIBS drasi_middleware drasi_naive Threads::Threads)
+        LIBS draft_drasi_middleware draft_drasi_naive Threads::Threads)
 endforeach()
 foreach(name function time zone)
-    chassis_test(NAME drasi-${name} KIND unit SOURCES ${name}_test.c LIBS drasi_zones)
+    chassis_test(NAME drasi-${name} KIND unit SOURCES ${name}_test.c LIBS draft_drasi_zones)
 endforeach()
 # A server thread has 1 MiB. Sanitizers make stack frames several times larger.
 set(stack_kib 512)

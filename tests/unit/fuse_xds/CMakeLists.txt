@@ -1,5 +1,5 @@
 add_library(fuse_xds_world STATIC showcase.c world.c)
-target_link_libraries(fuse_xds_world PRIVATE draft_options PUBLIC fuse_resources test_support)
+target_link_libraries(fuse_xds_world PRIVATE draft_options PUBLIC draft_fuse_resources test_support)
 foreach(name cluster listener routes proxyless changes golden filters)
     chassis_test(NAME fuse-xds-${name} KIND unit SOURCES ${name}_test.c LIBS fuse_xds_world)
 endforeach()

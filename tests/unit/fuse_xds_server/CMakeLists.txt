@@ -1,5 +1,5 @@
 add_library(fuse_xds_rig STATIC rig.c envoy.c)
-target_link_libraries(fuse_xds_rig PRIVATE draft_options PUBLIC fuse_xds chassis_os test_support)
+target_link_libraries(fuse_xds_rig PRIVATE draft_options PUBLIC draft_fuse_xds chassis_os test_support)
 foreach(name sotw delta nack random warming)
     chassis_test(NAME fuse-xds-server-${name} KIND unit SOURCES ${name}_test.c LIBS fuse_xds_rig)
 endforeach()

@@ -1,4 +1,4 @@
 # The link between a site and its centre, at both ends.
-add_library(catalyst_site_link STATIC budget.c clock_history.c dialer.c dropped.c flows.c frame.c hello.c
+add_library(draft_catalyst_site_link STATIC budget.c clock_history.c dialer.c dropped.c flows.c frame.c hello.c
     index.c inflow.c link.c links.c messages.c outflow.c proxy.c save.c socket.c stamp.c store.c time.c tunnels.c)
-target_link_libraries(catalyst_site_link PRIVATE draft_options PUBLIC catalyst_broker chassis_http chassis_net)
+target_link_libraries(draft_catalyst_site_link PRIVATE draft_options PUBLIC draft_catalyst_broker chassis_http chassis_net)
