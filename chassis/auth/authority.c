@@ -354,6 +354,17 @@ int authority_describe(struct chassis_view certificate, struct authority_facts *
     return refuse(err, 0, NULL);
 }
 
+bool authority_same_key(struct chassis_view certificate, struct chassis_view other)
+{
+    X509 *a = read_certificate(certificate), *b = read_certificate(other);
+    bool same = a != NULL && b != NULL &&
+                X509_PUBKEY_eq(X509_get_X509_PUBKEY(a), X509_get_X509_PUBKEY(b)) == 1;
+    X509_free(a);
+    X509_free(b);
+    ERR_clear_error();
+    return same;
+}
+
 static STACK_OF(X509) * read_certificates(struct chassis_view pem)
 {
     STACK_OF(X509) *all = sk_X509_new_null();

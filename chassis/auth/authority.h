@@ -51,6 +51,8 @@ struct authority_facts {
 /* Of the first certificate in the text. CHASSIS_INVALID_ARGUMENT. */
 int authority_describe(struct chassis_view certificate, struct authority_facts *ret_facts,
                        struct chassis_error *err);
+/* Whether the first certificates of the two texts are for one key. */
+bool authority_same_key(struct chassis_view certificate, struct chassis_view other);
 /* The certificate, which its chain may follow, comes from one of `trusted` and is good for a client,
  * and for a server at `host` unless that is NULL. Dates do not count. CHASSIS_INVALID_ARGUMENT. */
 int authority_verify(struct chassis_view trusted, struct chassis_view certificate, const char *host,

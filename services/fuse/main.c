@@ -230,7 +230,17 @@ static enum chassis_check_state check_routes(void *data, struct chassis_buf *ret
 
 static enum chassis_check_state check_secrets(void *data, struct chassis_buf *ret_why)
 {
-    return node.started ? fuse_statics_check(node.statics, ret_why) : CHASSIS_CHECK_OK;
+    if (!node.started) {
+        return CHASSIS_CHECK_OK;
+    }
+    enum chassis_check_state state = fuse_statics_check(node.statics, ret_why);
+    const char *withheld = fuse_xds_find_withheld_secret(node.core.xds);
+    if (withheld == NULL) {
+        return state;
+    }
+    chassis_buf_printf(ret_why, "%sfuse.secrets.%s: " FUSE_OWN_KEY_ADVICE,
+                       ret_why->len != 0 ? "; " : "", withheld);
+    return CHASSIS_CHECK_DEGRADED;
 }
 
 static enum chassis_check_state check_certificates(void *data, struct chassis_buf *ret_why)

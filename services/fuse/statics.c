@@ -8,6 +8,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "auth/authority.h"
+#include "auth/certificate_id.h"
 #include "base/assert.h"
 #include "base/view.h"
 #include "static_set.h"
@@ -148,6 +150,25 @@ static void point_upstream(struct fuse_static_set *set)
     upstream->key = shown->key;
 }
 
+static bool have_same_holder(struct chassis_view a, struct chassis_view b)
+{
+    struct certificate_id x, y;
+    return certificate_id_of_pem(a, &x) && certificate_id_of_pem(b, &y) &&
+           strcmp(x.holder, y.holder) == 0;
+}
+
+/* Marks the secrets that have Fuse's own key. A renewal reaches the two at different moments, so a
+ * mark stays while the certificates have the same holder. */
+static void mark_own_keys(struct fuse_static_set *set)
+{
+    struct chassis_view own = set->secrets[set->statics.n_secrets].certificate;
+    for (unsigned i = 0; own.len != 0 && i < set->statics.n_secrets; i++) {
+        struct fuse_secret_files *secret = &set->secrets[i];
+        secret->has_own_key = authority_same_key(secret->certificate, own) ||
+                              (secret->has_own_key && have_same_holder(secret->certificate, own));
+    }
+}
+
 static int open_upstream(struct fuse_static_set *set, const struct fuse_statics_config *config,
                          struct chassis_error *err)
 {
@@ -170,6 +191,7 @@ static int open_upstream(struct fuse_static_set *set, const struct fuse_statics_
         fuse_secret_update(f);
         point(&set->secrets[set->n_files++], f);
     }
+    mark_own_keys(set);
     point_upstream(set);
     return 0;
 }
@@ -208,6 +230,7 @@ static void change(struct chassis_task *task)
     }
     point_upstream(set);
     if (changed) {
+        mark_own_keys(set);
         set->watch.changed(set->watch.data);
     }
     for (unsigned i = 0; i < set->n_files; i++) {

@@ -156,6 +156,11 @@ static void slot_build(struct fuse_slot *slot)
         slot->hash = slot->content->hash;
         return;
     }
+    if (slot->type == FUSE_SECRET && fuse_secret_is_withheld(&source, slot->name)) {
+        chassis_log_warn(xds->options.log, "a secret is not sent: " FUSE_OWN_KEY_ADVICE,
+                         chassis_f_str("secret", slot->name),
+                         chassis_f_str("group", slot->group->name));
+    }
     slot->hash = FUSE_ABSENT;
     if (slot->n_holding == 0) {
         set_content(slot, NULL);

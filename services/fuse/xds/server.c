@@ -100,6 +100,28 @@ void fuse_xds_statics_changed(struct fuse_xds *xds)
     }
 }
 
+const char *fuse_xds_find_withheld_secret(const struct fuse_xds *xds)
+{
+    const struct fuse_statics *statics = xds->options.statics;
+    for (unsigned i = 0; i < statics->n_secrets; i++) {
+        if (!statics->secrets[i].has_own_key) {
+            continue;
+        }
+        chassis_list_foreach (link, &xds->sessions) {
+            const struct fuse_xds_session *session =
+                chassis_list_entry(link, struct fuse_xds_session, link);
+            if (session->subs[FUSE_SECRET] == NULL) {
+                continue;
+            }
+            struct fuse_resource_source source = fuse_group_source(session->group);
+            if (fuse_secret_is_withheld(&source, statics->secrets[i].name)) {
+                return statics->secrets[i].name;
+            }
+        }
+    }
+    return NULL;
+}
+
 /* ---- requests ---- */
 
 /* False: the session has failed and may be freed. */

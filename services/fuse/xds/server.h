@@ -42,6 +42,10 @@ void fuse_xds_free(struct fuse_xds *xds);
 void fuse_xds_ready(struct fuse_xds *xds);
 /* Call when the static resources have changed: the file of a secret. */
 void fuse_xds_statics_changed(struct fuse_xds *xds);
+#define FUSE_OWN_KEY_ADVICE                                                                        \
+    "its key is Fuse's own, which no xDS client gets; give Envoy another certificate"
+/* A secret that a connected Envoy needs, but whose key is Fuse's own. NULL if there is none. */
+const char *fuse_xds_find_withheld_secret(const struct fuse_xds *xds);
 /* Applies a quarantine record from Blueprint. An empty record releases the route. */
 void fuse_xds_quarantine(struct fuse_xds *xds, const char *group, const char *route,
                          struct chassis_view record);

@@ -3,9 +3,12 @@
 and resends nothing, node groups see their routes, names that come later, and a proxy that refuses a
 route gets all the others, while dctl shows which and why."""
 import queue
+from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import Client, Failed, check, client, dctl, kv_pb, main, net_pb, routing_pb, wait_for
+from certificates import Authority, Files, openssl
+from e2e import (Client, Failed, check, client, dctl, grpc, kv_pb, main, net_pb, processes, routing_pb,
+                 wait_for)
 from findings import findings
 from registered import Registered
 from routing import NET, ROUTING, add_route
@@ -16,6 +19,7 @@ URL = "type.googleapis.com/"
 CDS, EDS = "envoy.config.cluster.v3.Cluster", "envoy.config.endpoint.v3.ClusterLoadAssignment"
 LDS = "envoy.config.listener.v3.Listener"
 RDS = "envoy.config.route.v3.RouteConfiguration"
+SDS = "envoy.extensions.transport_sockets.tls.v3.Secret"
 message = xds_messages()
 Request = message("envoy.service.discovery.v3.DeltaDiscoveryRequest")
 Response = message("envoy.service.discovery.v3.DeltaDiscoveryResponse")
@@ -25,8 +29,8 @@ Routes = message(RDS)
 class Proxy:
     """A Delta client over one ADS stream: what it has, what was sent, and what it refuses."""
 
-    def __init__(self, address, group="", node="scripted", refuses=lambda resource: None):
-        self.channel = Client(address)
+    def __init__(self, address, group="", node="scripted", refuses=lambda resource: None, credentials=None):
+        self.channel = Client(address, credentials)
         self.requests, self.refuses = queue.Queue(), refuses
         self.have, self.removed, self.sent, self.nacks = {}, set(), [], 0
         self.node = {"id": node, "cluster": group, "user_agent_name": "envoy"}
@@ -235,8 +239,33 @@ def a_refused_route_is_kept_away_and_the_rest_goes_on(running):
         kept.leave()
 
 
+def a_group_gets_only_its_own_keys_and_never_that_of_fuse(running):
+    folder = running.directory("tls")
+    authority = Authority(folder)
+    own = Files(folder, "fuse", authority, "fuse")
+    openssl("ec", "-in", own.key, "-out", f"{folder}/recoded.key")
+    secrets = {"own": f"{own.certificate},{own.key}", "recoded": f"{own.certificate},{folder}/recoded.key",
+               **{name: ",".join(authority.issue(name)) for name in ("site", "foreign", "unused")}}
+    blueprint = running.add(processes.service("blueprint", own.flags())).spawn().listening()
+    fuse = running.add(processes.service("fuse", [
+        f"--service.entrypoint=https://{blueprint.address}",
+        *own.flags(), *(f"--fuse.secrets.{name}={files}" for name, files in secrets.items()),
+        "--fuse.listeners.a=https://127.0.0.1:1?secret=own,recoded,site&group=edge",
+        "--fuse.listeners.b=https://127.0.0.1:2?secret=foreign&group=other"]))
+    fuse.spawn().listening()
+    proxy = running.add(Proxy(fuse.address, "edge",
+                              credentials=grpc.ssl_channel_credentials(Path(authority.ca).read_bytes())))
+    proxy.ask(SDS, list(secrets))
+    proxy.until("all answers", lambda: len(proxy.have) + len(proxy.removed) == len(secrets))
+    check(list(proxy.versions(SDS)) == ["site"], f"the keys that were sent: {list(proxy.versions(SDS))}")
+    check("its key is Fuse's own" in fuse.tail(100), "the log says why")
+    wait_for("/readyz to say so", lambda: b"fuse.secrets.own: its key" in processes.http(
+        f"http://127.0.0.1:{fuse.ports['admin']}/readyz")[2])
+
+
 if __name__ == "__main__":
-    main(a_restarted_fuse_gives_the_same_bytes_and_resends_nothing,
+    main(a_group_gets_only_its_own_keys_and_never_that_of_fuse,
+         a_restarted_fuse_gives_the_same_bytes_and_resends_nothing,
          changes_behind_an_unanswered_response_come_as_one,
          groups_see_their_own_routes_and_names_may_come_later,
          a_refused_route_is_kept_away_and_the_rest_goes_on)

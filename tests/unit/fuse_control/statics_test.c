@@ -243,6 +243,36 @@ static void changed_files_are_read_again_when_they_fit_together(void **state)
     fuse_statics_close(w.set);
 }
 
+static void a_copy_of_the_own_key_stays_marked_during_a_renewal(void **state)
+{
+    struct watched w = {.begin.run = begin, .end.run = end};
+    chassis_auth_look_every_ms(5);
+    make_pair("own");
+    copy_file("own.crt", "copy.crt");
+    copy_file("own.key", "copy.key");
+    struct fuse_statics_config config = {
+        .secrets =
+            PAIRS({"copy", test_printf("%s,%s", test_path("copy.crt"), test_path("copy.key"))},
+                  {"other", files}),
+        .own = {.certificate = test_path("own.crt"), .key = test_path("own.key")}};
+    w.set = open_set(&config);
+    const struct fuse_secret_files *secrets = fuse_statics_of(w.set)->secrets;
+    assert_true(secrets[0].has_own_key && !secrets[1].has_own_key);
+    assert_int_equal(chassis_os_thread_start("loop", &w.loop), 0);
+    chassis_post(w.loop, &w.begin);
+    make_pair("own");
+    test_wait_until(__atomic_load_n(&w.changes, __ATOMIC_ACQUIRE) == 1);
+    assert_true(secrets[0].has_own_key);
+    copy_file("two.crt", "copy.crt");
+    copy_file("two.key", "copy.key");
+    test_wait_until(__atomic_load_n(&w.changes, __ATOMIC_ACQUIRE) == 2);
+    assert_false(secrets[0].has_own_key);
+    chassis_post(w.loop, &w.end);
+    test_wait_until(__atomic_load_n(&w.stopped, __ATOMIC_ACQUIRE) == 1);
+    chassis_os_thread_stop(w.loop);
+    fuse_statics_close(w.set);
+}
+
 /* Opens a listener whose first secret lacks its certificate. True if it is closed at the start. */
 static bool closed_around_a_late_secret(const char *ca, bool *ret_closed_after)
 {
@@ -292,6 +322,7 @@ int main(void)
         cmocka_unit_test(a_listener_goes_without_the_files_that_cannot_be_used),
         cmocka_unit_test(an_address_that_would_be_cut_is_refused),
         cmocka_unit_test(changed_files_are_read_again_when_they_fit_together),
+        cmocka_unit_test(a_copy_of_the_own_key_stays_marked_during_a_renewal),
         cmocka_unit_test(no_authority_verifies_the_clients_of_a_missing_one),
     };
     return cmocka_run_group_tests(tests, set_up, test_dir_teardown);

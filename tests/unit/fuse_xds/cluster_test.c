@@ -228,6 +228,8 @@ static void a_secret_is_a_certificate_and_whom_it_trusts(void **state)
     assert_int_equal(world.revision, 7);
     assert_resource(FUSE_SECRET, "front/ca",
                     "{'name':'front/ca','validationContext':{'trustedCa':{'inlineBytes':'Q0E='}}}");
+    assert_false(world_exists(FUSE_SECRET, "plain")); /* nothing uses it */
+    world.statics.upstream.secret = "plain";
     assert_true(world_exists(FUSE_SECRET, "plain"));
     assert_false(world_exists(FUSE_SECRET, "plain/ca"));
     assert_false(world_exists(FUSE_SECRET, "fron"));

@@ -348,6 +348,7 @@ static void too_much_is_refused_in_words(void **state)
 
 static void secrets_go_over_private_streams_only(void **state)
 {
+    rig.statics.upstream.secret = "front";
     new_stream(FUSE_XDS_SOTW);
     client_ask(&c, FUSE_SECRET, .names = "front");
     client_gets(&c, FUSE_SECRET, "front", "", "front");

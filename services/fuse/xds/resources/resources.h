@@ -47,6 +47,7 @@ struct fuse_secret_files { /* contents, as PEM; all empty while the files cannot
     const char *name;
     struct chassis_view certificate, key, ca; /* ca empty = none: clients show no certificate */
     uint64_t revision;                        /* 0: equal files, equal versions */
+    bool has_own_key;                         /* the key is Fuse's own, which xDS never gets */
 };
 /* What proxies use towards targets that have TLS. Contents, as PEM; empty = none. */
 struct fuse_upstream {
@@ -157,6 +158,8 @@ void fuse_resource_touched(const struct fuse_resource_source *source,
 /* The length of the name as fuse_resource_touched reports it. That is the whole name, except that a
  * listener's port is dropped: "echo:443" is reported as "echo". */
 size_t fuse_resource_stem(enum fuse_type type, const char *name);
+/* True if the group needs this secret, but does not get it, because its key is Fuse's own. */
+bool fuse_secret_is_withheld(const struct fuse_resource_source *source, const char *name);
 /* The name of an encoded Cluster's ClusterLoadAssignment. False if the cluster uses DNS. */
 bool fuse_cluster_endpoints(struct chassis_view cluster, struct chassis_view *ret_name);
 /* "<revision>.<crc32c>" */

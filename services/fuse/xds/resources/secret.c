@@ -1,4 +1,5 @@
-/* Secrets: "<name>" is a certificate with its key, "<name>/ca" the trusted CAs. */
+/* Secrets: "<name>" is a certificate with its key, "<name>/ca" the trusted CAs. A node group gets
+ * only those that its listeners or clusters use, and never Fuse's own key. */
 #include "envoy/extensions/transport_sockets/tls/v3/secret.pb-c.h"
 #include "fuse/xds/resources/message.h"
 #include "fuse/xds/resources/part.h"
@@ -35,6 +36,26 @@ static void validation(TLS(Secret) * secret, const struct fuse_secret_files *fil
     secret->validation_context = context;
 }
 
+static bool is_used_by_group(const struct fuse_resource_source *source, const char *secret)
+{
+    const struct fuse_statics *statics = source->statics;
+    for (unsigned i = 0; i < statics->n_listeners; i++) {
+        const struct fuse_socket_listener *listener = &statics->listeners[i];
+        if (listener->n_secrets != 0 &&
+            fuse_listener_in_group(listener, fuse_snapshot_group(source->snapshot)) &&
+            fuse_list_admits(listener->secrets, listener->n_secrets, secret)) {
+            return true;
+        }
+    }
+    return statics->upstream.secret != NULL && strcmp(statics->upstream.secret, secret) == 0;
+}
+
+bool fuse_secret_is_withheld(const struct fuse_resource_source *source, const char *name)
+{
+    const struct fuse_secret_files *files = fuse_secret_find(source->statics, name);
+    return files != NULL && files->has_own_key && is_used_by_group(source, name);
+}
+
 bool fuse_secret_build(const struct fuse_resource_source *source, const char *name,
                        struct chassis_arena *arena, struct chassis_buf *out, uint64_t *ret_revision)
 {
@@ -55,6 +76,9 @@ bool fuse_secret_build(const struct fuse_resource_source *source, const char *na
         bool is_ca = strcmp(name + len, "/ca") == 0;
         if (is_ca ? files->ca.len == 0 : name[len] != '\0') {
             continue;
+        }
+        if (!is_used_by_group(source, files->name) || (files->has_own_key && !is_ca)) {
+            return false;
         }
         TLS(Secret) *secret = TLS_NEW(arena, secret);
         secret->name = fuse_message_text(name);

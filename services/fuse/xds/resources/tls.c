@@ -60,7 +60,7 @@ CORE(TransportSocket) * fuse_tls_of_listener(const struct fuse_statics *statics,
     unsigned n = 0;
     for (unsigned i = 0; i < listener->n_secrets; i++) {
         const struct fuse_secret_files *secret = fuse_secret_find(statics, listener->secrets[i]);
-        if (secret != NULL && secret->certificate.len != 0) {
+        if (secret != NULL && secret->certificate.len != 0 && !secret->has_own_key) {
             usable[n++] = secret->name;
         }
     }
