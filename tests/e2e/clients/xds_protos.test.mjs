@@ -67,6 +67,7 @@ const newer = [
     .map((name) => `.envoy.config.common.mutation_rules.v3.HeaderMutation.${name}`),
   ["Cookie.attributes", "CookieAttribute", "CookieAttribute.name", "CookieAttribute.value"]
     .map((name) => `.envoy.type.http.v3.${name}`),
+  ".envoy.config.route.v3.VirtualHost.request_body_buffer_limit",
   ".envoy.config.core.v3.Http1ProtocolOptions.ignore_http_11_upgrade");
 
 // What ours says and the truth does not, as text.

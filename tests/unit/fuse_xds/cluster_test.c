@@ -10,8 +10,10 @@
 #define HTTP1                                                                                      \
     PROTOCOL("'commonHttpProtocolOptions':{'idleTimeout':'1s'},"                                   \
              "'explicitHttpConfig':{'httpProtocolOptions':{}}")
-#define HTTP2 PROTOCOL("'explicitHttpConfig':{'http2ProtocolOptions':{}}")
-#define MANY  "2147483647"
+#define HTTP2                                                                                      \
+    PROTOCOL("'explicitHttpConfig':{'http2ProtocolOptions':{'initialStreamWindowSize':262144,'"    \
+             "initialConnectionWindowSize':2147483647}}")
+#define MANY "2147483647"
 #define LIMITS(requests, retries)                                                                  \
     "'circuitBreakers':{'thresholds':[{'maxConnections':" MANY ",'maxPendingRequests':" MANY       \
     ",'maxRequests':" requests ",'maxRetries':" retries "}]}"
@@ -19,7 +21,8 @@
 #define PROBES                                                                                     \
     "'upstreamConnectionOptions':{'tcpKeepalive':{'keepaliveProbes':3,'keepaliveTime':30,'"        \
     "keepaliveInterval':10}}"
-#define USUAL NO_LIMITS "," PROBES
+#define BUFFER "'perConnectionBufferLimitBytes':262144,"
+#define USUAL  BUFFER NO_LIMITS "," PROBES
 
 static void a_service_is_a_cluster_by_grpc_and_by_http(void **state)
 {
@@ -46,7 +49,7 @@ static void a_fixed_ip_address_has_endpoints_a_name_is_for_dns(void **state)
                     ",'healthStatus':'HEALTHY'}],'loadBalancingWeight':1}]}");
     assert_int_equal(world.revision, 0);
     assert_resource(FUSE_CLUSTER, "db.example.com:80/http",
-                    "{'name':'db.example.com:80/http','type':'LOGICAL_DNS'," NO_LIMITS ","
+                    "{'name':'db.example.com:80/http','type':'LOGICAL_DNS'," BUFFER NO_LIMITS ","
                     "'dnsLookupFamily':'V4_PREFERRED'," PROBES ",'loadAssignment':{'clusterName':"
                     "'db.example.com:80/http','endpoints':[{'lbEndpoints':[{'endpoint':{'address':"
                     "{'socketAddress':{'address':'db.example.com','portValue':80}}}}]}]}," HTTP1
@@ -103,8 +106,8 @@ static void a_route_with_policies_has_clusters_of_its_own(void **state)
     route.hash_name = "x-user";
     world_put(41, &route);
     assert_resource(FUSE_CLUSTER, "route/r/0",
-                    "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'},"
-                    "'lbPolicy':'RING_HASH'," USUAL "," HTTP2 "}");
+                    "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'}," BUFFER
+                    "'lbPolicy':'RING_HASH'," NO_LIMITS "," PROBES "," HTTP2 "}");
     assert_int_equal(world.revision, 41);
     assert_contains(world_json(FUSE_CLUSTER, "route/r/1"), "LOGICAL_DNS");
     assert_false(world_exists(FUSE_CLUSTER, "route/r/2")); /* gets nothing */
@@ -149,7 +152,7 @@ static void limits_and_outliers_are_said_as_given(void **state)
                             .interval_ms = 1500,
                             .base_ejection_ms = 30000});
     assert_resource(FUSE_CLUSTER, "route/r/0",
-                    "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'}," LIMITS(
+                    "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'}," BUFFER LIMITS(
                         "100", "2") ","
                                     "'outlierDetection':{'consecutive5xx':5,'interval':'1.500s','"
                                     "baseEjectionTime':'30s',"

@@ -21,6 +21,8 @@ static void a_socket_serves_http_with_the_routes_of_its_name(void **state)
     assert_has(json, "'socketAddress':{'address':'0.0.0.0','portValue':10000}");
     assert_has(json, ROUTES("listener/default"));
     assert_has(json, "'streamIdleTimeout':'0s'");
+    assert_has(json, "'commonHttpProtocolOptions':{'idleTimeout':'60s'}");
+    assert_has(world_json(FUSE_LISTENER, "listener/tls"), "'transportSocketConnectTimeout':'30s'");
     assert_has(json, "'removeOnMatch':{'keyMatcher':{'safeRegex':{'regex':'x[-_]real[-_]ip'");
     assert_has(json, KEEPALIVE);
     assert_lacks(json, "transportSocket");

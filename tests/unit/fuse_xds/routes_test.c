@@ -41,7 +41,8 @@ static void hosts_come_with_their_routes_in_order_of_precedence(void **state)
     "envoy.extensions.filters.http.buffer.v3.BufferPerRoute','disabled':true},"                    \
     "'envoy.filters.http.ext_authz':{'@type':'type.googleapis.com/"                                \
     "envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute','disabled':true}},"              \
-    "'retryPolicy':{'retryOn':'connect-failure,refused-stream','numRetries':3," ELSEWHERE "}}"
+    "'retryPolicy':{'retryOn':'connect-failure,refused-stream','numRetries':3," ELSEWHERE          \
+    "},'requestBodyBufferLimit':'1048576'}"
     assert_resource(
         FUSE_ROUTES, "listener/default",
         test_printf(

@@ -9,12 +9,16 @@
 #include "routes.h"
 
 #define TYPE "'@type':'type.googleapis.com/envoy.extensions."
+#define HEAP "'name':'envoy.resource_monitors.fixed_heap'"
+
+enum { HEAP_BYTES = 1 << 30, HEAP_BYTES_MIN = 64 << 20 };
 
 struct bootstrap {
     struct chassis_arena *arena;
     const char *target; /* "host:port,…" */
     /* JSON strings. The files are NULL if they were not given. */
     const char *id, *group, *ca, *certificate, *key, *server_name;
+    uint64_t heap_bytes;
     struct chassis_buf json;
 };
 
@@ -112,27 +116,44 @@ static void add_envoy_tls(struct bootstrap *b)
     add(b, "]}}}}");
 }
 
+/* Envoy takes as many clients as Fuse's HAProxy does by default. When its heap fills, it first resets
+ * the streams of HTTP/2 that hold most, and then refuses new requests. */
+static void add_envoy_limits(struct bootstrap *b)
+{
+    add(b,
+        "'overload_manager':{'refresh_interval':'0.25s','resource_monitors':[{"
+        "'name':'envoy.resource_monitors.global_downstream_max_connections','typed_config':{" TYPE
+        "resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig',"
+        "'max_active_downstream_connections':50000}},{" HEAP ",'typed_config':{" TYPE
+        "resource_monitors.fixed_heap.v3.FixedHeapConfig','max_heap_size_bytes':$}}],",
+        chassis_arena_printf(b->arena, "%llu", (unsigned long long)b->heap_bytes));
+    add(b, "'buffer_factory_config':{'minimum_account_to_track_power_of_two':17},'actions':["
+           "{'name':'envoy.overload_actions.reset_high_memory_stream','triggers':[{" HEAP
+           ",'scaled':{'scaling_threshold':0.8,'saturation_threshold':0.9}}]},"
+           "{'name':'envoy.overload_actions.shrink_heap','triggers':[{" HEAP
+           ",'threshold':{'value':0.8}}]},"
+           "{'name':'envoy.overload_actions.stop_accepting_requests','triggers':[{" HEAP
+           ",'threshold':{'value':0.98}}]}]},");
+}
+
 /* With Envoy's own headers, its call would look as if a proxy had passed it on. Fuse would then give
- * it neither secrets nor the rights of a client on loopback. */
+ * it neither secrets nor the rights of a client on loopback. By default it would pause for up to
+ * 30 s between attempts to reach Fuse, and a new guard waits only 20 s for it. */
 static void add_envoy(struct bootstrap *b)
 {
     const char *rest = b->target, *address;
     add(b,
         "{'node':{'id':$,'cluster':$},'dynamic_resources':{'ads_config':{'api_type':'GRPC',"
         "'transport_api_version':'V3','grpc_services':[{'envoy_grpc':{'cluster_name':'fuse-xds',"
-        "'skip_envoy_headers':true}}]},"
+        "'skip_envoy_headers':true,'retry_policy':{'retry_back_off':{"
+        "'base_interval':'0.5s','max_interval':'3s'}}}}]},"
         "'cds_config':{'ads':{},'resource_api_version':'V3'},"
         "'lds_config':{'ads':{},'resource_api_version':'V3'}},",
         b->id, b->group);
     /* Envoy's own limit of 100 instructions is below an ordinary REST path. This is Fuse's. */
     add(b, "'layered_runtime':{'layers':[{'name':'fuse','static_layer':{"
            "'re2.max_program_size.error_level':20000}},{'name':'admin','admin_layer':{}}]},");
-    /* As many clients as Fuse's HAProxy takes by default. */
-    add(b,
-        "'overload_manager':{'resource_monitors':[{"
-        "'name':'envoy.resource_monitors.global_downstream_max_connections','typed_config':{" TYPE
-        "resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig',"
-        "'max_active_downstream_connections':50000}}]},");
+    add_envoy_limits(b);
     add(b, "'static_resources':{'clusters':[{'name':'fuse-xds','type':'STRICT_DNS',"
            "'connect_timeout':'1s','dns_lookup_family':'V4_PREFERRED',"
            "'typed_extension_protocol_options':{"
@@ -165,6 +186,10 @@ static int cmd_bootstrap(struct dctl *d, int argc, char **argv, struct chassis_e
     if (dctl_flag(d, "proxy-cert") != dctl_flag(d, "proxy-key")) {
         return dctl_usage(d, "--proxy-cert and --proxy-key go together");
     }
+    uint64_t heap_bytes = dctl_size(d, "max-heap", HEAP_BYTES);
+    if (heap_bytes < HEAP_BYTES_MIN || (!envoy && dctl_flag(d, "max-heap"))) {
+        return dctl_usage(d, "--max-heap is for Envoy, and at least 64MiB");
+    }
     if (!dctl_connect(d, &routing_list_proxies_method, err)) {
         return dctl_code_of(err);
     }
@@ -182,6 +207,7 @@ static int cmd_bootstrap(struct dctl *d, int argc, char **argv, struct chassis_e
         .certificate = quoted_path(a, dctl_string(d, "proxy-cert")),
         .key = quoted_path(a, dctl_string(d, "proxy-key")),
         .server_name = quoted(a, tls.server_name),
+        .heap_bytes = heap_bytes,
     };
     (envoy ? add_envoy : add_grpc)(&b);
     struct dctl_node *node;
@@ -197,6 +223,7 @@ static const struct dctl_option options[] = {
     {"group", 0, DCTL_STRING, "NAME", "Its node group (for Envoy: envoy).", NULL, false},
     {"proxy-cert", 0, DCTL_FILE, "FILE", "PEM certificate that it presents.", NULL, false},
     {"proxy-key", 0, DCTL_FILE, "FILE", "PEM key of that certificate.", NULL, false},
+    {"max-heap", 0, DCTL_SIZE, "SIZE", "Memory at which Envoy refuses requests (1GiB).", NULL, false},
     {0},
 };
 

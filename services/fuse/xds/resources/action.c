@@ -187,6 +187,17 @@ static void add_timeout(ROUTE(RouteAction) * action, uint64_t timeout_ms,
     }
 }
 
+/* Unlike the route's timeout, this one ends when the response begins. A route's retry policy
+ * replaces that of its virtual host, so it repeats that one. */
+static void limit_attempts(ROUTE(RouteAction) * action, uint64_t timeout_ms,
+                           struct chassis_arena *arena)
+{
+    if (action->retry_policy == NULL) {
+        action->retry_policy = fuse_action_retry_connections(arena);
+    }
+    action->retry_policy->per_try_timeout = fuse_message_ms(arena, timeout_ms);
+}
+
 ROUTE(RouteAction) * fuse_action_build(const struct fuse_route *route, enum fuse_audience audience,
                                        bool side_effects, struct chassis_arena *arena)
 {
@@ -204,8 +215,7 @@ ROUTE(RouteAction) * fuse_action_build(const struct fuse_route *route, enum fuse
         action->retry_policy = retry_of(&route->retry, audience, side_effects, arena);
     }
     if (audience == FUSE_FOR_ENVOY && route->attempt_timeout_ms != 0) {
-        *(route->retry.on != 0 ? &action->retry_policy->per_try_timeout : &action->timeout) =
-            fuse_message_ms(arena, route->attempt_timeout_ms);
+        limit_attempts(action, route->attempt_timeout_ms, arena);
     }
     if (audience == FUSE_FOR_ENVOY) {
         fuse_filters_of_action(action, route, arena);

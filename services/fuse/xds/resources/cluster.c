@@ -77,7 +77,7 @@ static void choose_protocol(CLUSTER(Cluster) * cluster, bool http2, struct chass
     if (http2) {
         config->protocol_config_case =
             ENVOY__EXTENSIONS__UPSTREAMS__HTTP__V3__HTTP_PROTOCOL_OPTIONS__EXPLICIT_HTTP_CONFIG__PROTOCOL_CONFIG_HTTP2_PROTOCOL_OPTIONS;
-        config->http2_protocol_options = CORE_NEW(arena, http2_protocol_options);
+        config->http2_protocol_options = fuse_message_http2(arena);
     } else {
         config->protocol_config_case =
             ENVOY__EXTENSIONS__UPSTREAMS__HTTP__V3__HTTP_PROTOCOL_OPTIONS__EXPLICIT_HTTP_CONFIG__PROTOCOL_CONFIG_HTTP_PROTOCOL_OPTIONS;
@@ -219,6 +219,7 @@ bool fuse_cluster_build(const struct fuse_resource_source *source, const char *n
     choose_protocol(cluster, parsed.http2 && !parsed.websocket, arena);
     break_circuit(cluster, breaker, arena);
     keep_alive(cluster, arena);
+    cluster->per_connection_buffer_limit_bytes = fuse_message_u32(arena, FUSE_BUFFER_BYTES);
     fuse_tls_of_cluster(source, target, &parsed, cluster, arena);
     chassis_encode(cluster, out);
     *ret_revision = revision;

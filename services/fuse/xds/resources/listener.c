@@ -19,8 +19,10 @@
 static const char listener_prefix[] = "listener/";
 enum {
     PREFIX_LEN = sizeof listener_prefix - 1,
-    HEADERS_TIMEOUT_MS = 30000, /* for clients that never finish their headers */
-    STREAMS_MAX = 1024,         /* of one HTTP/2 connection */
+    HEADERS_TIMEOUT_MS = 30000,   /* for clients that never finish their headers */
+    HANDSHAKE_TIMEOUT_MS = 30000, /* of TLS */
+    IDLE_TIMEOUT_MS = 60000,      /* of a connection without requests, as in HAProxy */
+    STREAMS_MAX = 100,            /* of one HTTP/2 connection */
 };
 
 const struct fuse_socket_listener *fuse_listener_find(const struct fuse_resource_source *source,
@@ -63,7 +65,7 @@ static HTTP(HttpConnectionManager) * http_of(const char *routes, struct chassis_
 
 static CORE(Http2ProtocolOptions) * http2_of_socket(struct chassis_arena *arena)
 {
-    CORE(Http2ProtocolOptions) *http2 = CORE_NEW(arena, http2_protocol_options);
+    CORE(Http2ProtocolOptions) *http2 = fuse_message_http2(arena);
     http2->allow_connect = true;
     http2->max_concurrent_streams = fuse_message_u32(arena, STREAMS_MAX);
     return http2;
@@ -85,7 +87,7 @@ static CORE(Http1ProtocolOptions) * http1_of_socket(struct chassis_arena *arena)
     return http1;
 }
 
-/* Timeouts are left to the routes: streams may idle for hours, and keepalive detects dead
+/* Timeouts of requests are left to the routes: streams may idle for hours, and keepalive detects dead
  * connections. Paths pass unchanged. WebSocket is allowed. */
 static void serve_strangers(HTTP(HttpConnectionManager) * http, const char *name,
                             struct chassis_arena *arena)
@@ -100,6 +102,8 @@ static void serve_strangers(HTTP(HttpConnectionManager) * http, const char *name
     http->http2_protocol_options = http2_of_socket(arena);
     http->generate_request_id = fuse_message_true(arena); /* it would replace the client's */
     http->generate_request_id->value = false;
+    http->common_http_protocol_options = CORE_NEW(arena, http_protocol_options);
+    http->common_http_protocol_options->idle_timeout = fuse_message_ms(arena, IDLE_TIMEOUT_MS);
     http->stream_idle_timeout = fuse_message_ms(arena, 0);
     http->request_headers_timeout = fuse_message_ms(arena, HEADERS_TIMEOUT_MS);
     http->strip_trailing_host_dot = true;
@@ -271,6 +275,7 @@ static LISTENER(FilterChain) * chain_of(const char *routes, const struct fuse_st
     chain->filters = fuse_message_list(arena, filter);
     if (listener->n_secrets != 0) {
         chain->transport_socket = fuse_tls_of_listener(statics, listener, arena);
+        chain->transport_socket_connect_timeout = fuse_message_ms(arena, HANDSHAKE_TIMEOUT_MS);
     }
     return chain;
 }
@@ -306,6 +311,7 @@ static void listen_on_socket(LISTENER(Listener) * message, const struct fuse_sta
 {
     message->address = fuse_message_address(arena, listener->address, listener->port);
     add_keepalive(message, arena);
+    message->per_connection_buffer_limit_bytes = fuse_message_u32(arena, FUSE_BUFFER_BYTES);
     message->n_filter_chains = listener->n_trusted != 0 ? 2 : 1;
     message->filter_chains = chassis_arena_alloc(arena, 2 * sizeof(void *));
     for (size_t i = 0; i < message->n_filter_chains; i++) {

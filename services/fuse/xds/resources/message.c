@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "fuse/xds/resources/part.h"
 #include "google/protobuf/duration.pb-c.h"
 #include "google/protobuf/wrappers.pb-c.h"
 
@@ -79,6 +80,14 @@ CORE(HeaderValueOption) * fuse_message_header(struct chassis_arena *arena, const
             ? ENVOY__CONFIG__CORE__V3__HEADER_VALUE_OPTION__HEADER_APPEND_ACTION__OVERWRITE_IF_EXISTS_OR_ADD
             : ENVOY__CONFIG__CORE__V3__HEADER_VALUE_OPTION__HEADER_APPEND_ACTION__ADD_IF_ABSENT;
     return option;
+}
+
+CORE(Http2ProtocolOptions) * fuse_message_http2(struct chassis_arena *arena)
+{
+    CORE(Http2ProtocolOptions) *http2 = CORE_NEW(arena, http2_protocol_options);
+    http2->initial_stream_window_size = fuse_message_u32(arena, FUSE_BUFFER_BYTES);
+    http2->initial_connection_window_size = fuse_message_u32(arena, INT32_MAX);
+    return http2;
 }
 
 CORE(ConfigSource) * fuse_message_ads(struct chassis_arena *arena)

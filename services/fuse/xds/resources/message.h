@@ -10,6 +10,7 @@
 #include "envoy/config/core/v3/address.pb-c.h"
 #include "envoy/config/core/v3/base.pb-c.h"
 #include "envoy/config/core/v3/config_source.pb-c.h"
+#include "envoy/config/core/v3/protocol.pb-c.h"
 #include "proto/new.h"
 
 #define CORE(Name)     Envoy__Config__Core__V3__##Name
@@ -52,6 +53,9 @@ CORE(RuntimeFractionalPercent) *
 /* Sets a header. Without `replace`, one that is there stays. */
 CORE(HeaderValueOption) * fuse_message_header(struct chassis_arena *arena, const char *name,
                                               const char *value, bool replace);
+/* Limits each stream by its window. The connection's window is the largest possible, so that unread
+ * streams cannot use it up. */
+CORE(Http2ProtocolOptions) * fuse_message_http2(struct chassis_arena *arena);
 /* A config source that means "use the same ADS stream". */
 CORE(ConfigSource) * fuse_message_ads(struct chassis_arena *arena);
 CORE(Address) * fuse_message_address(struct chassis_arena *arena, const char *host, uint16_t port);

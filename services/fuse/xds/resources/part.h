@@ -11,6 +11,10 @@
 /* TCP keep-alive, towards clients and targets. */
 enum { FUSE_KEEPALIVE_IDLE_S = 30, FUSE_KEEPALIVE_INTERVAL_S = 10, FUSE_KEEPALIVE_PROBES = 3 };
 
+/* What Envoy holds for a stream or a connection whose receiver does not read. Its defaults are
+ * 16 MiB and 1 MiB. A window of 64 KiB would allow only 3 MB/s at a round trip of 20 ms. */
+enum { FUSE_BUFFER_BYTES = 256 << 10 };
+
 /* Builds the named resource in `arena` and appends it. `ret_revision` is the newest revision of its
  * inputs. False if there is no such resource. */
 typedef bool fuse_part_build_fn(const struct fuse_resource_source *source, const char *name,

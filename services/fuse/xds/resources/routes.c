@@ -266,6 +266,8 @@ static void begin_host(struct building *b, const char *host, const char *domain)
 {
     char *domains[] = {fuse_message_text(domain)};
     ROUTE(VirtualHost) vhost = ENVOY__CONFIG__ROUTE__V3__VIRTUAL_HOST__INIT;
+    Google__Protobuf__UInt64Value retry_bytes = GOOGLE__PROTOBUF__UINT64_VALUE__INIT;
+    retry_bytes.value = 1 << 20; /* of a body that can be sent again; else the listener's buffer */
     vhost.name = fuse_message_text(host);
     vhost.n_domains = 1;
     vhost.domains = domains;
@@ -274,6 +276,7 @@ static void begin_host(struct building *b, const char *host, const char *domain)
     if (b->audience == FUSE_FOR_ENVOY) {
         fuse_http_filters_of_host(&vhost, &arena);
         vhost.retry_policy = fuse_action_retry_connections(&arena);
+        vhost.request_body_buffer_limit = &retry_bytes;
     }
     chassis_buf_clear(&b->vhost);
     chassis_encode(&vhost, &b->vhost);
