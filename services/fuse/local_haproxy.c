@@ -23,7 +23,8 @@
 #define KEYS(KEY)                                                                                  \
     KEY(enabled, BOOL, "fuse.haproxy.enabled", "false",                                            \
         "Keep an HAProxy on this machine in step.")                                                \
-    KEY(program, STRING, "fuse.haproxy.program", "haproxy", "The program.")                        \
+    KEY(program, STRING, "fuse.haproxy.program", "haproxy",                                        \
+        "The program. A name is looked for in the PATH, then in /usr/local/sbin and /usr/sbin.")   \
     KEY(directory, STRING, "fuse.haproxy.directory", NULL,                                         \
         "Its files and sockets, at most 80 bytes; empty = the folder \"haproxy\" of the data "     \
         "directory, or one in /tmp if that is too long.")                                          \

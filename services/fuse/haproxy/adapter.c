@@ -77,6 +77,8 @@ void haproxy_again_later(struct fuse_haproxy *h, const char *what, const char *w
     h->not_before_ns = chassis_now_ns(h->loop) + pause_ms * CHASSIS_NS_PER_MS;
     h->changed = h->force = true;
     h->phase = FUSE_HAPROXY_IDLE;
+    const char *reason = words[0] != '\0' ? words : what;
+    snprintf(h->retry_reason, sizeof h->retry_reason, "%.*s", (int)strcspn(reason, "\n"), reason);
     chassis_log_error(h->options.log, what, chassis_f_str("words", words),
                       chassis_f_u64("again_ms", pause_ms));
     haproxy_schedule(h);

@@ -95,7 +95,7 @@ enum chassis_check_state fuse_haproxy_check(const struct fuse_haproxy *h,
         return CHASSIS_CHECK_FAILING;
     }
     if (h->master.pid == 0 && h->n_retries != 0) {
-        chassis_buf_append_str(ret_why, "HAProxy does not run: see Fuse's log");
+        chassis_buf_printf(ret_why, "HAProxy does not run: %s", h->retry_reason);
         return CHASSIS_CHECK_FAILING;
     }
     if (h->deaf_looks != 0 || h->probes_failed >= PROBES_MAX) {

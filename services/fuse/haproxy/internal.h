@@ -121,7 +121,8 @@ struct fuse_haproxy {
     struct fuse_run *run;
     void (*trial_done)(struct fuse_haproxy *haproxy, bool fine, const char *words);
     uint64_t not_before_ns;
-    unsigned n_retries; /* the pause doubles with each */
+    unsigned n_retries;     /* the pause doubles with each */
+    char retry_reason[400]; /* of the latest one */
     struct fuse_haproxy_rejected *rejected;
     unsigned n_rejected;
     struct fuse_haproxy_nack nack;

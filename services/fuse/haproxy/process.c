@@ -10,6 +10,7 @@
 
 #include "base/assert.h"
 #include "fuse/haproxy/process.h"
+#include "os/programs.h"
 #include "fuse/haproxy/render.h"
 #include "fuse/haproxy/report.h"
 #include "fuse/haproxy/runtime.h"
@@ -340,12 +341,20 @@ static int spawn_with_reports(const struct fuse_run_options *o, struct chassis_c
 int fuse_run_start(const struct fuse_run_options *o, struct fuse_run **ret_run,
                    struct chassis_error *err)
 {
-    char file[512], pid_file[512], master[512];
+    char file[512], pid_file[512], master[512], room[PATH_MAX];
+    const char *program = chassis_os_find_program(o->program, room);
+    if (program == NULL) {
+        return chassis_error_set(
+            err, CHASSIS_NOT_FOUND,
+            "'%s' is neither in the PATH nor in /usr/sbin: install the package "
+            "haproxy, or set fuse.haproxy.program",
+            o->program);
+    }
     snprintf(file, sizeof file, "%s/%s", o->directory, o->file);
     snprintf(pid_file, sizeof pid_file, "%s/haproxy.pid", o->directory);
     snprintf(master, sizeof master, "%s/%s,mode,600", o->directory, FUSE_PLAN_MASTER_SOCKET);
-    const char *check[] = {o->program, "-c", "-f", file, NULL};
-    const char *start[] = {o->program, "-W", "-D", "-f", file, "-p", pid_file, "-S", master, NULL};
+    const char *check[] = {program, "-c", "-f", file, NULL};
+    const char *start[] = {program, "-W", "-D", "-f", file, "-p", pid_file, "-S", master, NULL};
     struct fuse_run *run = chassis_base_zalloc(sizeof *run);
     run->done = o->done;
     run->data = o->data;
