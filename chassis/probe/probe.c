@@ -8,6 +8,8 @@
 #include "loop/loop.h"
 #include "os/future.h"
 
+enum { BODY_BYTES_MAX = 64 << 10 };
+
 struct health_prober {
     struct chassis_loop *loop;
     struct chassis_fetcher *fetcher; /* NULL until the first HTTP probe */
@@ -70,6 +72,10 @@ static void on_fetched(struct chassis_fetch_request *request)
     struct health_probe *probe = chassis_container_of(request, struct health_probe, request);
     char status[32];
     chassis_buf_fini(&probe->url);
+    if (probe->ret_body != NULL && probe->prober->closed == NULL) {
+        chassis_buf_append_view(probe->ret_body, chassis_buf_view(&request->answer));
+    }
+    chassis_buf_fini(&request->answer);
     snprintf(status, sizeof status, "status %u", request->status);
     bool well = probe->own_page != NULL ? request->status == 200 : request->status / 100 == 2;
     finish(probe, request->status == 0 ? chassis_error_text(&request->error) : well ? "" : status);
@@ -105,6 +111,7 @@ static void start_http(struct health_probe *probe)
                                                     .at_most_once = true,
                                                     .no_proxy = true,
                                                     .done = on_fetched};
+    probe->request.answer_bytes_max = probe->ret_body != NULL ? BODY_BYTES_MAX : 0;
     chassis_fetch_send(prober->fetcher, &probe->request);
 }
 

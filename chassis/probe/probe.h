@@ -19,6 +19,8 @@ struct health_probe {
     /* HTTP: a page that this machine's own user has named, instead of the check's. It is asked for
      * as by any local program, and must answer 200. NULL = none. */
     const char *own_page;
+    /* HTTP: gets the body of the answer, which then may have at most 64 KiB. NULL = none. */
+    struct chassis_buf *ret_body;
     uint32_t timeout_ms;
     struct chassis_executor *executor; /* NULL = the prober's thread */
     void (*done)(struct health_probe *probe);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/backoff.h"
+#include "cli/output.h"
 #include "host/stack.h"
 #include "member/member.h"
 #include "supervisor_internal.h"
@@ -82,6 +83,44 @@ static void become_healthy(struct instance *in)
 
 static void on_probe_time(struct chassis_timer *timer);
 
+/* Lists the failed checks of a chassis' /readyz, each with its reason. Nothing for other pages. */
+static void list_failed_checks(struct chassis_view body, struct chassis_buf *out)
+{
+    struct chassis_arena arena;
+    struct dctl_node *page;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    bool is_map = dctl_json_parse(&arena, body, &page, &(struct chassis_error){0}) == 0 &&
+                  page->kind == DCTL_MAP;
+    const struct dctl_node *checks = is_map ? dctl_find(page, "checks") : NULL;
+    const struct dctl_node *problems = is_map ? dctl_find(page, "problems") : NULL;
+    for (const struct dctl_node *check = checks != NULL && checks->kind == DCTL_MAP ? checks->first
+                                                                                    : NULL;
+         check != NULL; check = check->next) {
+        if (check->kind != DCTL_BOOL || check->boolean) {
+            continue;
+        }
+        const struct dctl_node *why =
+            problems != NULL && problems->kind == DCTL_MAP ? dctl_find(problems, check->key) : NULL;
+        chassis_buf_printf(out, "%sthe check '%s' fails", out->len != 0 ? "; " : "", check->key);
+        if (why != NULL && why->kind == DCTL_TEXT) {
+            chassis_buf_append_str(out, ": ");
+            dctl_write_plain(why->text, false, out);
+        }
+    }
+    chassis_arena_fini(&arena);
+}
+
+static void complain(struct instance *in, const char *problem)
+{
+    struct chassis_buf checks = {0};
+    list_failed_checks(chassis_buf_view(&in->readiness), &checks);
+    in->complained_ns = chassis_now_ns(in->s->executor);
+    voice_say(&in->voice, "not healthy yet: %s",
+              checks.len != 0 ? (const char *)checks.data : problem);
+    chassis_buf_fini(&checks);
+    end_turn(in);
+}
+
 /* NULL: it is healthy. */
 static void note_health(struct instance *in, const char *problem)
 {
@@ -90,14 +129,13 @@ static void note_health(struct instance *in, const char *problem)
         if (problem == NULL) {
             become_healthy(in);
         } else {
-            if (supervisor_ms_since(in->s, in->complained_ns) >= COMPLAIN_MS) {
-                in->complained_ns = chassis_now_ns(in->s->executor);
-                voice_say(&in->voice, "not healthy yet: %s", problem);
-                end_turn(in);
+            if (in->complains) {
+                complain(in, problem);
             }
             arm(in, on_probe_time, DCTL_PROBE_EVERY_MS);
         }
     }
+    chassis_buf_fini(&in->readiness);
     supervisor_step(in->s);
 }
 
@@ -110,6 +148,7 @@ static void on_probed(struct health_probe *probe)
 static void on_probe_time(struct chassis_timer *timer)
 {
     struct instance *in = chassis_container_of(timer, struct instance, timer);
+    in->complains = supervisor_ms_since(in->s, in->complained_ns) >= COMPLAIN_MS;
     if (in->started.auto_ports && !read_ports(in)) {
         note_health(in, "it has written no port file; ports: auto is for programs on the chassis");
     } else if (in->started.health == DCTL_HEALTH_NONE && in->started.registered_probe == NULL) {
@@ -120,6 +159,7 @@ static void on_probe_time(struct chassis_timer *timer)
                                                          : dctl_health_probe(&in->started);
         in->probe.executor = in->s->executor;
         in->probe.done = on_probed;
+        in->probe.ret_body = in->complains ? &in->readiness : NULL;
         health_probe_start(in->s->prober, &in->probe);
     }
 }

@@ -42,12 +42,14 @@ struct instance {
     struct chassis_child *child; /* NULL while it does not run */
     struct dctl_service started; /* `service` as it was when the process started */
     struct health_probe probe;
-    char probe_address[32];     /* from the port file */
-    struct chassis_timer timer; /* the next probe, or the end of a pause or of the grace */
+    struct chassis_buf readiness; /* the body of /readyz, from the probe before a complaint */
+    char probe_address[32];       /* from the port file */
+    struct chassis_timer timer;   /* the next probe, or the end of a pause or of the grace */
     enum instance_state state;
     enum instance_fate fate;
     bool was_healthy; /* at least once, and has not failed for good: its dependents may start */
     bool probing, failed;
+    bool complains;    /* if the present probe fails */
     unsigned restarts; /* in a row */
     uint64_t started_ns, complained_ns;
     struct {
