@@ -115,6 +115,15 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 }
 
 /* nghttp2 resets the stream. It has checked a header that on_header did not get. */
+/* Resets the stream of a header with a forbidden character. Left to itself, a newer libnghttp2 drops
+ * the header, and the call would run without it. */
+static int on_invalid_header(nghttp2_session *session, const nghttp2_frame *frame,
+                             const uint8_t *name, size_t name_len, const uint8_t *value,
+                             size_t value_len, uint8_t flags, void *data)
+{
+    return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+}
+
 static int on_invalid(nghttp2_session *session, const nghttp2_frame *frame, int error, void *data)
 {
     struct http2_stream *s = stream_of(session, frame->hd.stream_id);
@@ -271,6 +280,7 @@ void http2_frames_init(struct http2 *h2)
     CHASSIS_ASSERT(rc == 0);
     nghttp2_session_callbacks_set_on_begin_headers_callback(h2->callbacks, on_begin_headers);
     nghttp2_session_callbacks_set_on_header_callback(h2->callbacks, on_header);
+    nghttp2_session_callbacks_set_on_invalid_header_callback(h2->callbacks, on_invalid_header);
     nghttp2_session_callbacks_set_on_invalid_frame_recv_callback(h2->callbacks, on_invalid);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(h2->callbacks, on_data);
     nghttp2_session_callbacks_set_on_frame_recv_callback(h2->callbacks, on_frame);

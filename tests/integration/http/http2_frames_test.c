@@ -291,6 +291,10 @@ static void provoked_resets_have_a_budget(void **state)
                 add(NGHTTP2_DATA, END, id, BYTES("xx"));
             }
         }
+        if (way == 1 && raw.goaway_code == NGHTTP2_FLOW_CONTROL_ERROR) { /* a newer libnghttp2 */
+            assert_cut_off();
+            continue;
+        }
         assert_true(raw.seen[NGHTTP2_RST_STREAM] >= 100);
         assert_calmed();
     }
@@ -466,6 +470,8 @@ static void a_malformed_request_fails_alone(void **state)
 {
     const struct chassis_view heads[] = {
         BYTES(POST_INPUT AS_GRPC "\0\5Upper\1x"),
+        BYTES(POST_INPUT AS_GRPC "\0\010if-match\3x\ny"),
+        BYTES(POST_INPUT AS_GRPC "\0\3x y\1x"),
         BYTES(POST_INPUT AS_GRPC "\0\012connection\5close"),
         BYTES("\x83\x86\x01\0\x04\x2c" SERVICE "StreamingInputCall" AS_GRPC),
         BYTES("\x83\x86\x01\x06/run/x\x04\x2c" SERVICE "StreamingInputCall" AS_GRPC)};
