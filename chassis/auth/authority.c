@@ -113,8 +113,12 @@ static X509 *begin_certificate(const char *name, EVP_PKEY *key, int64_t now_s, i
     set_serial(x509, random, sizeof random);
     set_time(X509_getm_notBefore(x509), now_s - AUTHORITY_SKEW_S);
     set_time(X509_getm_notAfter(x509), ends_s);
-    must(X509_NAME_add_entry_by_txt(X509_get_subject_name(x509), "CN", MBSTRING_ASC,
-                                    (const unsigned char *)name, -1, -1, 0) == 1);
+    X509_NAME *subject = X509_NAME_new();
+    must(subject != NULL &&
+         X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC, (const unsigned char *)name, -1,
+                                    -1, 0) == 1);
+    must(X509_set_subject_name(x509, subject) == 1);
+    X509_NAME_free(subject);
     must(X509_set_pubkey(x509, key) == 1);
     return x509;
 }

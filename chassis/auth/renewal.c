@@ -60,11 +60,14 @@ static BIO *writer(void)
 
 static bool has_own_name(const X509 *x509)
 {
-    char name[80];
-    return x509 != NULL &&
-           X509_NAME_get_text_by_NID(X509_get_subject_name(x509), NID_commonName, name,
-                                     sizeof name) > 0 &&
-           strncmp(name, OWN_NAME, strlen(OWN_NAME)) == 0;
+    const X509_NAME *subject = x509 != NULL ? X509_get_subject_name(x509) : NULL;
+    int at = subject != NULL ? X509_NAME_get_index_by_NID(subject, NID_commonName, -1) : -1;
+    if (at < 0) {
+        return false;
+    }
+    const ASN1_STRING *name = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at));
+    return (size_t)ASN1_STRING_length(name) >= strlen(OWN_NAME) &&
+           memcmp(ASN1_STRING_get0_data(name), OWN_NAME, strlen(OWN_NAME)) == 0;
 }
 
 bool authority_is_extensible(struct chassis_view certificate)

@@ -71,7 +71,7 @@ static bool start_tls(struct cache_session *s, const struct cache_session_option
     s->ssl = needed(SSL_new((SSL_CTX *)o->tls));
     SSL_set_connect_state(s->ssl);
     bool named = X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(s->ssl), o->host) == 1 ||
-                 (SSL_set1_host(s->ssl, o->host) == 1 &&
+                 (X509_VERIFY_PARAM_set1_host(SSL_get0_param(s->ssl), o->host, 0) == 1 &&
                   SSL_set_tlsext_host_name(s->ssl, (char *)(uintptr_t)o->host) == 1);
     return named && SSL_set_fd(s->ssl, o->fd) == 1 &&
            (o->certificate == NULL ||
