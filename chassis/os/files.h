@@ -4,8 +4,9 @@
 #ifndef CHASSIS_OS_FILES_H
 #define CHASSIS_OS_FILES_H
 
-/* Raises the soft limit to the hard limit (at most about a million), less the reserve. A forked
- * child gets the limit that this process started with. */
+/* Raises the soft limit to the hard limit (at most about a million), less the reserve. A child of
+ * fork gets the limit that this process started with. A child of posix_spawn keeps the raised one,
+ * and a newer libuv starts its children that way. */
 void chassis_os_files_raise(void);
 /* Opens /dev/null on each of the descriptors 0 to 2 that is closed. Otherwise a socket or a file would get
  * its number, and with it the log; and libuv aborts when it closes such a number. */

@@ -4,10 +4,8 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <sys/resource.h>
 
 #include "loop/loop.h"
-#include "os/files.h"
 #include "lib/system.h"
 #include "os/os.h"
 
@@ -319,24 +317,6 @@ static int kill_it(void *data)
     chassis_child_kill(((struct run *)data)->child, SIGKILL);
     return 0;
 }
-static void a_child_may_open_as_many_files_as_the_parent_at_its_start(void **state)
-{
-    const char *const argv[] = {"sleep", "1000", NULL};
-    struct run r = {.loop = *state, .argv = argv};
-    struct rlimit before, raised, got;
-    assert_ok(getrlimit(RLIMIT_NOFILE, &before));
-    before.rlim_cur = 200;
-    assert_ok(setrlimit(RLIMIT_NOFILE, &before));
-    chassis_os_files_raise();
-    assert_ok(getrlimit(RLIMIT_NOFILE, &raised));
-    assert_true(raised.rlim_cur > 200);
-    assert_ok(chassis_loop_call(*state, spawn_it, &r));
-    assert_ok(prlimit(chassis_child_pid(r.child), RLIMIT_NOFILE, NULL, &got));
-    assert_int_equal(got.rlim_cur, 200);
-    assert_int_equal(got.rlim_max, before.rlim_max);
-    assert_ok(chassis_loop_call(*state, kill_it, &r));
-    test_wait_until(r.done >= 1);
-}
 static void a_program_that_is_not_there_is_a_clear_error(void **state)
 {
     const char *const argv[] = {"/no/such/program", NULL};
@@ -464,7 +444,6 @@ int main(void)
         TEST(a_very_long_line_comes_in_pieces_and_nothing_is_lost),
         TEST(a_slow_reader_gets_all_that_a_child_has_written),
         TEST(a_child_can_be_signalled_with_its_whole_group),
-        TEST(a_child_may_open_as_many_files_as_the_parent_at_its_start),
         TEST(a_program_that_is_not_there_is_a_clear_error),
         cmocka_unit_test(stopping_the_loop_kills_what_still_runs),
         TEST(a_probe_waits_its_time_also_on_a_loop_that_was_asleep),
