@@ -21,9 +21,19 @@ static size_t partial_bytes_max;
 /* ---- the service ---- */
 
 /* Leaves out the ids of traces. A handler that succeeds names its trace only by chance. */
-static void print_pairs(struct chassis_buf *out, const struct chassis_pair *pairs, size_t n,
+/* Prints them sorted by name, because gRPC keeps only the order among equal names. */
+static void print_pairs(struct chassis_buf *out, const struct chassis_pair *given, size_t n,
                         bool failed)
 {
+    struct chassis_pair pairs[64];
+    assert_true(n <= TEST_COUNT(pairs));
+    for (size_t i = 0; i < n; i++) {
+        size_t at = i;
+        for (; at != 0 && strcmp(pairs[at - 1].key, given[i].key) > 0; at--) {
+            pairs[at] = pairs[at - 1];
+        }
+        pairs[at] = given[i];
+    }
     for (size_t i = 0; i < n; i++) {
         if (!failed && strcmp(pairs[i].key, "draft-trace-id") == 0) {
             continue;
