@@ -7,6 +7,8 @@
 #       Message code (protobuf-c) and, with our plugin, handlers, clients and descriptors.
 #   chassis_service(NAME n SOURCES … [PROTOS …] [PREFIX p] [LIBS …])
 #       An executable on the whole chassis.
+#   draft_plugin(name sources…)
+#       A library that a service loads when it needs it.
 #   chassis_test(NAME n KIND unit|integration|sim|… SOURCES … [DEPS modules…] [LIBS …])
 #       A cmocka test program, run by ctest under the label KIND.
 #   chassis_script_test(NAME n KIND lint|e2e|interop|… COMMAND program args… [TIMEOUT s])
@@ -60,7 +62,7 @@ function(chassis_module)
     set_property(GLOBAL APPEND PROPERTY CHASSIS_LIBS ${ARG_LIBS})
 endfunction()
 
-# chassis::chassis: every module in one library, with the contracts they speak.
+# The library chassis: every module in one library, with the contracts they speak.
 function(chassis_umbrella)
     get_property(modules GLOBAL PROPERTY CHASSIS_MODULES)
     get_property(libs GLOBAL PROPERTY CHASSIS_LIBS)
@@ -78,12 +80,9 @@ function(chassis_umbrella)
         list(APPEND objects $<TARGET_OBJECTS:chassis_${module}>)
     endforeach()
     add_library(chassis STATIC ${objects})
-    add_library(chassis::chassis ALIAS chassis)
-    add_library(chassis::replica ALIAS chassis) # installed, it adds the headers of chassis/replica
-    if(NOT PROJECT_IS_TOP_LEVEL) # the other project may use the prefixes of our contracts
-        add_custom_command(TARGET chassis POST_BUILD VERBATIM
-            COMMAND ${PROJECT_SOURCE_DIR}/cmake/hide-symbols.sh ${CMAKE_NM} ${CMAKE_OBJCOPY}
-                $<TARGET_FILE:chassis> $<TARGET_FILE:chassis>)
+    if(PROJECT_IS_TOP_LEVEL) # for the examples; another project gets those of Guest.cmake
+        add_library(chassis::chassis ALIAS chassis)
+        add_library(chassis::replica ALIAS chassis)
     endif()
     set_target_properties(chassis PROPERTIES LINKER_LANGUAGE C)
     target_include_directories(chassis PUBLIC
@@ -93,6 +92,18 @@ function(chassis_umbrella)
 endfunction()
 
 include(Service) # chassis_service()
+
+# The plugin lib/draft/NAME.so. Its target is ${DRAFT_GUEST}NAME.
+function(draft_plugin name)
+    add_library(${DRAFT_GUEST}${name} MODULE ${ARGN})
+    set_target_properties(${DRAFT_GUEST}${name} PROPERTIES PREFIX "" OUTPUT_NAME ${name}
+        LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
+    target_link_libraries(${DRAFT_GUEST}${name} PRIVATE draft_options)
+endfunction()
+
+if(NOT PROJECT_IS_TOP_LEVEL) # the rest is for tests
+    return()
+endif()
 
 # mold links the hundreds of test programs in a fraction of the time. What users install is linked as usual.
 set(DRAFT_TEST_LINK_OPTIONS "")

@@ -8,6 +8,17 @@ if(EXISTS /var/lib/dpkg/status)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS /var/lib/dpkg/status)
 endif()
 
+# Notes that a part is not built, because a library is missing. ./dev prints the list after a build.
+function(draft_leave_out part package)
+    message(STATUS "Left out: ${part} (needs ${package})")
+    set_property(GLOBAL APPEND_STRING PROPERTY DRAFT_LEFT_OUT "${part} (needs ${package})\n")
+endfunction()
+
+function(draft_write_left_out)
+    get_property(lines GLOBAL PROPERTY DRAFT_LEFT_OUT)
+    file(WRITE ${PROJECT_BINARY_DIR}/left-out.txt "${lines}")
+endfunction()
+
 function(draft_outside_library name pkg)
     pkg_check_modules(OUTSIDE_${name} REQUIRED IMPORTED_TARGET GLOBAL ${pkg})
     add_library(outside::${name} ALIAS PkgConfig::OUTSIDE_${name})
@@ -82,7 +93,7 @@ if(DRAFT_WSLAY_INCLUDE AND DRAFT_WSLAY_LIBRARY)
     add_library(outside::wslay INTERFACE IMPORTED GLOBAL)
     target_link_libraries(outside::wslay INTERFACE -Wl,--push-state,--as-needed,${DRAFT_WSLAY_LIBRARY},--pop-state)
 else()
-    message(STATUS "No wslay (libwslay-dev): WebSockets are left out")
+    draft_leave_out(WebSockets libwslay-dev)
 endif()
 
 # libraft: exactly 0.22.1, installed or put into build/deps by ./dev (its

@@ -42,9 +42,16 @@ if(CMAKE_C_FLAGS MATCHES "--coverage") # tests link programs of their own to suc
     set(CHASSIS_GCOV -lgcov)
 endif()
 
+# For -static. Debian 12 calls the archive of libuv uv_a, so a linker script leads -luv there.
+find_library(DRAFT_UV_A libuv_a.a HINTS ${OUTSIDE_uv_LIBDIR})
+if(DRAFT_UV_A)
+    file(CONFIGURE OUTPUT static/libuv.a CONTENT "INPUT(-luv_a)\n")
+    install(FILES ${PROJECT_BINARY_DIR}/static/libuv.a DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis/static)
+    set(CHASSIS_STATIC_FOLDER [[-L${libdir}/chassis/static]])
+endif()
+
 set(package ${CMAKE_INSTALL_LIBDIR}/cmake/chassis)
 file(RELATIVE_PATH CHASSIS_PC_UP "/${CMAKE_INSTALL_LIBDIR}/pkgconfig" "/")
-get_target_property(CHASSIS_TEST_OPTIONS chassis_test_kit INTERFACE_LINK_OPTIONS)
 configure_file(cmake/chassis.pc.in chassis.pc @ONLY)
 configure_file(cmake/chassis-test.pc.in chassis-test.pc @ONLY)
 file(REMOVE ${PROJECT_BINARY_DIR}/chassisConfig.cmake) # find_package would prefer it
@@ -52,29 +59,18 @@ configure_file(cmake/chassisConfig.cmake.in package/chassisConfig.cmake @ONLY)
 include(CMakePackageConfigHelpers)
 write_basic_package_version_file(chassisConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
 
-get_property(modules GLOBAL PROPERTY CHASSIS_MODULES)
-list(TRANSFORM modules REPLACE ".+" "$<TARGET_FILE:chassis_\\0>")
-add_custom_command(OUTPUT libchassis.a libchassis_test.a record.h
-    COMMAND ${PROJECT_SOURCE_DIR}/cmake/hide-symbols.sh ${CMAKE_NM} ${CMAKE_OBJCOPY}
-        $<TARGET_FILE:chassis> libchassis.a ${modules} $<TARGET_FILE:chassis_test_kit>
-    COMMAND ${CMAKE_OBJCOPY} --redefine-syms=libchassis.a.names $<TARGET_FILE:chassis_test_kit>
-        libchassis_test.a
-    COMMAND ${PROJECT_SOURCE_DIR}/cmake/replica-header.sh libchassis.a.names
-        ${PROJECT_SOURCE_DIR}/chassis/record/record.h record.h
-    DEPENDS chassis chassis_test_kit cmake/hide-symbols.sh cmake/replica-header.sh VERBATIM)
-add_custom_target(chassis_installed ALL DEPENDS libchassis.a)
+set_target_properties(chassis_archives PROPERTIES EXCLUDE_FROM_ALL FALSE)
 install(FILES ${PROJECT_BINARY_DIR}/libchassis.a DESTINATION ${CMAKE_INSTALL_LIBDIR})
-install(FILES ${DRAFT_RAFT_LIBRARY} ${PROJECT_BINARY_DIR}/libchassis_test.a
+install(FILES ${PROJECT_BINARY_DIR}/libraft.a ${PROJECT_BINARY_DIR}/libchassis_test.a
     DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
 install(DIRECTORY chassis/include/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/wkt.gen/google
     DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/chassis/wkt FILES_MATCHING PATTERN "*.pb-c.h")
 set(kit ${CMAKE_INSTALL_INCLUDEDIR}/chassis/replicated)
-foreach(header feed publish replica schema service step store)
-    install(FILES chassis/replica/${header}.h DESTINATION ${kit}/replica)
+foreach(header IN LISTS CHASSIS_REPLICA_HEADERS)
+    string(REGEX MATCH "^([^=]*)/[^=]*=(.*)" header "${header}")
+    install(FILES ${CMAKE_MATCH_2} DESTINATION ${kit}/${CMAKE_MATCH_1})
 endforeach()
-install(FILES chassis/base/list.h DESTINATION ${kit}/replica/base) # only feed.h finds it there
-install(FILES ${PROJECT_BINARY_DIR}/record.h DESTINATION ${kit}/record)
 get_target_property(platform draft_contracts INTERFACE_LINK_LIBRARIES)
 list(TRANSFORM platform REPLACE ".+" "$<TARGET_OBJECTS:\\0>" OUTPUT_VARIABLE objects)
 add_library(platform_installed STATIC ${objects})
@@ -102,7 +98,7 @@ if(NOT IS_ABSOLUTE "${CMAKE_INSTALL_LIBDIR}")
 else()
     add_custom_target(package_in_build)
 endif()
-add_dependencies(package_in_build chassis_installed platform_installed protoc-gen-chassis)
+add_dependencies(package_in_build chassis_archives platform_installed protoc-gen-chassis)
 
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME programs)
 install(FILES LICENSE NOTICE DESTINATION ${CMAKE_INSTALL_DOCDIR})

@@ -16,7 +16,25 @@ set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g${DRAFT_DEBUG_LEVEL}") # no NDEBUG: asserts stay on
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g${DRAFT_DEBUG_LEVEL} -DNDEBUG") # peers in tests
 set(CMAKE_C_VISIBILITY_PRESET default)
-set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+set(CMAKE_UNITY_BUILD OFF) # static functions of two files may have one name
+if(PROJECT_IS_TOP_LEVEL)
+    set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+    set(DRAFT_GUEST "" CACHE INTERNAL "")
+else()
+    # Stands before the targets of plugins and services, whose names the other project may want.
+    set(DRAFT_GUEST draft_ CACHE INTERNAL "")
+    set(DRAFT_TESTS OFF)
+    set(CMAKE_DEBUG_POSTFIX "") # plugins are loaded by their names
+    add_compile_options(-w) # the project's warnings are for its own code
+endif()
+# objcopy cannot rename the symbols of objects for LTO (Library.cmake).
+string(TOUPPER "${CMAKE_BUILD_TYPE}" build_type)
+foreach(ending "" _${build_type} _RELEASE _RELWITHDEBINFO _MINSIZEREL _DEBUG)
+    set(CMAKE_INTERPROCEDURAL_OPTIMIZATION${ending} OFF)
+endforeach()
+if(DRAFT_GUEST OR "${CMAKE_C_FLAGS} ${CMAKE_C_FLAGS_${build_type}}" MATCHES "-flto")
+    add_compile_options(-fno-lto)
+endif()
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU") # ar has written the index already
     set(CMAKE_C_ARCHIVE_FINISH "")

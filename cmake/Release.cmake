@@ -81,7 +81,7 @@ function(chassis_release_describe name)
     if(ARG_MIGRATIONS)
         get_filename_component(migrations "${ARG_MIGRATIONS}" ABSOLUTE)
     endif()
-    if(TARGET chassis) # the sources of Draft are part of this build
+    if(TARGET draft_options) # the sources of Draft are part of this build
         set(chassis_version "${draft_VERSION}")
         set(notice "${draft_SOURCE_DIR}/NOTICE")
         set(plugin_directory "${draft_BINARY_DIR}/lib/draft")

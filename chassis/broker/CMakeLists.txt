@@ -10,12 +10,11 @@ target_link_libraries(draft_broker_kafka_rules PRIVATE draft_options PUBLIC chas
 
 pkg_check_modules(DRAFT_BROKER_kafka QUIET IMPORTED_TARGET GLOBAL rdkafka>=2.0)
 if(NOT DRAFT_BROKER_kafka_FOUND)
-    message(STATUS "no broker-kafka.so: librdkafka 2 is not installed")
+    draft_leave_out("the plugin broker-kafka" "librdkafka 2")
     return()
 endif()
-add_library(broker-kafka MODULE kafka/client.c kafka/fetch.c kafka/group.c kafka/member.c kafka/monitor.c
+draft_plugin(broker-kafka kafka/client.c kafka/fetch.c kafka/group.c kafka/member.c kafka/monitor.c
     kafka/plugin.c kafka/probe.c kafka/producer.c kafka/start.c)
-set_target_properties(broker-kafka PROPERTIES PREFIX "" C_VISIBILITY_PRESET hidden
-    LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
-target_link_options(broker-kafka PRIVATE -Wl,--exclude-libs,ALL)
-target_link_libraries(broker-kafka PRIVATE draft_options draft_broker_kafka_rules chassis_os PkgConfig::DRAFT_BROKER_kafka)
+set_target_properties(${DRAFT_GUEST}broker-kafka PROPERTIES C_VISIBILITY_PRESET hidden)
+target_link_options(${DRAFT_GUEST}broker-kafka PRIVATE -Wl,--exclude-libs,ALL)
+target_link_libraries(${DRAFT_GUEST}broker-kafka PRIVATE draft_broker_kafka_rules chassis_os PkgConfig::DRAFT_BROKER_kafka)

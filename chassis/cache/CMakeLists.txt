@@ -3,12 +3,10 @@ chassis_module(NAME cache LAYER 4 SOURCES cache.c connection.c lru.c messages.c 
 
 pkg_check_modules(DRAFT_HIREDIS QUIET IMPORTED_TARGET hiredis)
 if(NOT DRAFT_HIREDIS_FOUND)
-    message(STATUS "no cache-redis.so: hiredis is not installed")
+    draft_leave_out("the plugin cache-redis" hiredis)
     return()
 endif()
-add_library(cache-redis MODULE redis/plugin.c)
-set_target_properties(cache-redis PROPERTIES PREFIX ""
-    LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
-target_include_directories(cache-redis PRIVATE
+draft_plugin(cache-redis redis/plugin.c)
+target_include_directories(${DRAFT_GUEST}cache-redis PRIVATE
     ${PROJECT_SOURCE_DIR}/chassis ${PROJECT_SOURCE_DIR}/chassis/include)
-target_link_libraries(cache-redis PRIVATE draft_options PkgConfig::DRAFT_HIREDIS outside::ssl outside::crypto)
+target_link_libraries(${DRAFT_GUEST}cache-redis PRIVATE PkgConfig::DRAFT_HIREDIS outside::ssl outside::crypto)

@@ -21,8 +21,8 @@ foreach(folder web login)
 endforeach()
 draft_web_files(console_web ${pairs})
 
-chassis_service(NAME console
+chassis_service(NAME ${DRAFT_GUEST}console
     SOURCES main.c rpc/caller.c rpc/files.c rpc/overview.c rpc/relay.c rpc/service.c rpc/trace.c
         targets/contract.c targets/plan.c targets/registry.c targets/targets.c
     LIBS draft_console_rules draft_console_survey draft_console_traces draft_console_web draft_proto_console)
-target_compile_definitions(console PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(${DRAFT_GUEST}console PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")

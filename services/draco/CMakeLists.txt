@@ -15,4 +15,4 @@ endforeach()
 
 # The state machine and its leader. The simulation runs these very objects.
 draft_draco_part(core schema.c LIBS draft_draco_executions draft_draco_identity draft_draco_leader)
-chassis_service(NAME draco SOURCES main.c LIBS draft_draco_agents draft_draco_rest draft_draco_web)
+chassis_service(NAME ${DRAFT_GUEST}draco SOURCES main.c LIBS draft_draco_agents draft_draco_rest draft_draco_web)

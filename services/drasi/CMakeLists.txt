@@ -11,15 +11,13 @@ add_compile_options(-fno-semantic-interposition)
 function(draft_drasi_plugin name pkg)
     pkg_check_modules(DRAFT_DRASI_${name} QUIET IMPORTED_TARGET ${pkg})
     if(NOT DRAFT_DRASI_${name}_FOUND)
-        message(STATUS "no drasi-${name}.so: ${pkg} is not installed")
+        draft_leave_out("the plugin drasi-${name}" ${pkg})
         return()
     endif()
-    add_library(drasi-${name} MODULE ${ARGN})
-    set_target_properties(drasi-${name} PROPERTIES PREFIX ""
-        LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
-    target_include_directories(drasi-${name} PRIVATE ${PROJECT_SOURCE_DIR}/services
+    draft_plugin(drasi-${name} ${ARGN})
+    target_include_directories(${DRAFT_GUEST}drasi-${name} PRIVATE ${PROJECT_SOURCE_DIR}/services
         ${PROJECT_SOURCE_DIR}/chassis ${PROJECT_SOURCE_DIR}/chassis/include)
-    target_link_libraries(drasi-${name} PRIVATE draft_options PkgConfig::DRAFT_DRASI_${name})
+    target_link_libraries(${DRAFT_GUEST}drasi-${name} PRIVATE PkgConfig::DRAFT_DRASI_${name})
 endfunction()
 
 # One library for each folder.
@@ -33,6 +31,6 @@ add_library(draft_drasi_naive STATIC operators/naive.c operators/naive_graph.c o
     operators/naive_history.c operators/naive_match.c)
 target_link_libraries(draft_drasi_naive PRIVATE draft_options PUBLIC draft_drasi_language)
 
-chassis_service(NAME drasi SOURCES main.c LIBS draft_drasi_rpc draft_drs_web)
-set_target_properties(drasi PROPERTIES ENABLE_EXPORTS TRUE) # for plugins
-target_link_options(drasi PRIVATE LINKER:--undefined=chassis_siphash) # only a plugin calls it
+chassis_service(NAME ${DRAFT_GUEST}drasi SOURCES main.c LIBS draft_drasi_rpc draft_drs_web)
+set_target_properties(${DRAFT_GUEST}drasi PROPERTIES ENABLE_EXPORTS TRUE) # for plugins
+target_link_options(${DRAFT_GUEST}drasi PRIVATE LINKER:--undefined=chassis_siphash) # only a plugin calls it

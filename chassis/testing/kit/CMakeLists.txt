@@ -4,9 +4,11 @@ add_library(chassis_test_kit STATIC EXCLUDE_FROM_ALL ${wrappers}
     blueprint.c calls.c catalyst.c client_transport.c events.c exchange.c fakes.c forms.c http.c match.c
     mistakes.c postgres.c query.c requests.c service.c sqlite.c threads.c websockets.c
     $<TARGET_OBJECTS:chassis_test_models>)
-add_library(chassis::test ALIAS chassis_test_kit)
-target_link_libraries(chassis_test_kit PRIVATE draft_options PUBLIC chassis::chassis)
-if(TARGET sql-sqlite)
+if(PROJECT_IS_TOP_LEVEL)
+    add_library(chassis::test ALIAS chassis_test_kit)
+endif()
+target_link_libraries(chassis_test_kit PRIVATE draft_options PUBLIC chassis)
+if(TARGET ${DRAFT_GUEST}sql-sqlite)
     set_source_files_properties(sqlite.c PROPERTIES COMPILE_DEFINITIONS KIT_HAS_SQLITE
         INCLUDE_DIRECTORIES "${DRAFT_SQL_sqlite_INCLUDE_DIRS}")
 endif()

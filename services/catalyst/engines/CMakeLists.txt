@@ -8,15 +8,13 @@ target_link_libraries(draft_catalyst_engines PRIVATE draft_options
 function(draft_catalyst_engine name pkg)
     pkg_check_modules(DRAFT_ENGINE_${name} QUIET IMPORTED_TARGET GLOBAL ${pkg})
     if(NOT DRAFT_ENGINE_${name}_FOUND)
-        message(STATUS "no engine '${name}': ${pkg} is not installed")
+        draft_leave_out("the plugin catalyst-engine-${name}" ${pkg})
         return()
     endif()
-    add_library(catalyst-engine-${name} MODULE ${ARGN} remote.c remote_append.c remote_check.c)
-    set_target_properties(catalyst-engine-${name} PROPERTIES PREFIX ""
-        LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
-    target_include_directories(catalyst-engine-${name} PRIVATE ${PROJECT_SOURCE_DIR}/services
+    draft_plugin(catalyst-engine-${name} ${ARGN} remote.c remote_append.c remote_check.c)
+    target_include_directories(${DRAFT_GUEST}catalyst-engine-${name} PRIVATE ${PROJECT_SOURCE_DIR}/services
         ${PROJECT_SOURCE_DIR}/chassis ${PROJECT_SOURCE_DIR}/chassis/include)
-    target_link_libraries(catalyst-engine-${name} PRIVATE draft_options
+    target_link_libraries(${DRAFT_GUEST}catalyst-engine-${name} PRIVATE
         PkgConfig::DRAFT_ENGINE_${name})
 endfunction()
 draft_catalyst_engine(nats libnats nats.c nats_api.c nats_claim.c nats_store.c)

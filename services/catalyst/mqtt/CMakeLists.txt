@@ -4,12 +4,10 @@ target_compile_definitions(draft_catalyst_mqtt PRIVATE DRAFT_VERSION="${PROJECT_
 target_link_libraries(draft_catalyst_mqtt PRIVATE draft_options PUBLIC draft_catalyst_groups chassis_runtime)
 
 if(NOT TARGET draft_mqtt_client)
-    message(STATUS "no catalyst-mqtt.so: libmosquitto is not installed")
+    draft_leave_out("the plugin catalyst-mqtt" libmosquitto)
     return()
 endif()
-add_library(catalyst-mqtt MODULE bridge.c commands.c messages.c session.c)
-set_target_properties(catalyst-mqtt PROPERTIES PREFIX ""
-    LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
-target_compile_definitions(catalyst-mqtt PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
-target_include_directories(catalyst-mqtt PRIVATE ${PROJECT_SOURCE_DIR}/services)
-target_link_libraries(catalyst-mqtt PRIVATE draft_options draft_mqtt_client)
+draft_plugin(catalyst-mqtt bridge.c commands.c messages.c session.c)
+target_compile_definitions(${DRAFT_GUEST}catalyst-mqtt PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
+target_include_directories(${DRAFT_GUEST}catalyst-mqtt PRIVATE ${PROJECT_SOURCE_DIR}/services)
+target_link_libraries(${DRAFT_GUEST}catalyst-mqtt PRIVATE draft_mqtt_client)

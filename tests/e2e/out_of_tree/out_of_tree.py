@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Services outside the tree, built against an installed chassis: one with CMake's find_package and
-with nothing but pkg-config, protoc and cc; and the crud example, which proves that the examples need
+with nothing but pkg-config, protoc and cc; the manual's commands for Meson and a static program; and the crud example, which proves that the examples need
 public headers only; a replicated service, and a test with the test kit.
 With the argument `source`: built with Draft's sources from git, without ./dev. --all also installs those.
 All are run and called."""
@@ -23,6 +23,9 @@ from processes import wait_for  # noqa: E402
 
 ALL = os.environ.get("DRAFT_ALL") == "1"
 DEADLINE = 30
+LTO = "-DCMAKE_INTERPROCEDURAL_OPTIMIZATION=ON"
+# Names inside the chassis, its parser of JSON and libraft.
+OWN_NAMES = "int session_start = 1, parse_form = 1, Timeout = 1, logInit = 1;\n"
 LONG_NAME = "my pages/" + "ü" * 80
 
 
@@ -37,7 +40,7 @@ def run(*command, **options):
 def with_cmake(prefix, work):
     build = os.path.join(work, "cmake")
     run("cmake", "-G", "Ninja", "-S", os.path.join(work, "service"), "-B", build,
-        f"-DCMAKE_PREFIX_PATH={prefix}")
+        f"-DCMAKE_PREFIX_PATH={prefix}", LTO)
     run("cmake", "--build", build)
     return os.path.join(build, "hello")
 
@@ -61,9 +64,40 @@ def with_pkg_config(prefix, work):
             f"--chassis_out={options}{out}", proto)
     sources = glob.glob(f"{out}/**/*.c", recursive=True)
     program = os.path.join(work, "hello")
-    run("cc", "-std=c17", "-O2", "-o", program, os.path.join(service, "main.c"), *sources,
+    run("cc", "-std=c17", "-O2", "-flto", "-o", program, os.path.join(service, "main.c"), *sources,
         f"-I{out}", *ask("--cflags", "--libs").split())
     return program
+
+
+def write_greet(work, name):
+    """The first service of the guide. Returns its folder, and the page on linking."""
+    folder, docs = Path(work, name), Path(os.environ["DRAFT_SOURCE"], "docs")
+    linking = (docs / "reference/linking.md").read_text("utf-8")
+    for page in (docs / "guide/first-service.md").read_text("utf-8"), linking:
+        for file, text in re.findall(r"^`([\w./]+)`:.*?```\w+\n(.*?)```", page, re.S | re.M):
+            (folder / file).parent.mkdir(parents=True, exist_ok=True)
+            (folder / file).write_text(text + OWN_NAMES * (file == "main.c"))
+    return folder, linking
+
+
+def run_as_printed(commands, prefix, folder):
+    found = glob.glob(f"{prefix}/lib*/**/pkgconfig", recursive=True)
+    run("sh", "-ec", commands, cwd=folder, env=dict(os.environ, PKG_CONFIG_PATH=":".join(found)))
+
+
+def with_meson(prefix, work):
+    folder, linking = write_greet(work, "meson")
+    commands = re.search(r"`(meson setup build)(.*?)`", linking)
+    run_as_printed(f"{commands[1]} -Db_lto=true{commands[2]}", prefix, folder)
+    return folder / "build/greet"
+
+
+def statically(prefix, work):
+    folder, linking = write_greet(work, "static")
+    run_as_printed(re.search(r"    mkdir generated\n.*?\n(?=    cc)", linking, re.S)[0] +
+                   re.search(r"    cc -static .*", linking)[0], prefix, folder)
+    assert "INTERP" not in run("readelf", "-l", folder / "greet"), "it needs the dynamic loader"
+    return folder / "greet"
 
 
 def crud(prefix, work):
@@ -82,6 +116,8 @@ def replicated(prefix, work):
     draft = os.environ["DRAFT_SOURCE"]
     shutil.copytree(f"{draft}/examples/counter", source)
     shutil.copytree(f"{draft}/proto/examples/counter", f"{source}/examples/counter")
+    with open(f"{source}/main.c", "a", encoding="utf-8") as f:
+        f.write(OWN_NAMES)
     with open(f"{draft}/docs/guide/replicated-service.md", encoding="utf-8") as guide, \
             open(f"{source}/CMakeLists.txt", "w", encoding="utf-8") as f:
         f.write(re.search(r"```cmake\n(.*?)```", guide.read(), re.S).group(1))
@@ -186,6 +222,36 @@ int main(int argc, char **argv) {
     return "chassis_service(NAME own SOURCES own.c PROTOS own.proto)\n"
 
 
+def add_own_targets(folder):
+    """Adds a replicated service, a test with the kit, and targets with common names. Returns their lines of CMake."""
+    draft = os.environ["DRAFT_SOURCE"]
+    Path(folder, "counter.c").write_text(Path(draft, "examples/counter/main.c").read_text("utf-8") + OWN_NAMES)
+    return f"""chassis_service(NAME counter SOURCES counter.c SHORT_NAMES LIBS chassis::replica
+    PROTOS examples/counter/v1/counter.proto PREFIX counter)
+add_executable(kit_test {HERE}/kit_test.c)
+target_link_libraries(kit_test chassis::test)
+foreach(name unit_tests quick_tests console fuse sql-sqlite)
+    add_custom_target(${{name}})
+endforeach()
+function(print_targets folder)
+    get_directory_property(targets DIRECTORY ${{folder}} BUILDSYSTEM_TARGETS)
+    file(APPEND ${{CMAKE_BINARY_DIR}}/targets "${{targets}};")
+    get_directory_property(below DIRECTORY ${{folder}} SUBDIRECTORIES)
+    foreach(one IN LISTS below)
+        print_targets(${{one}})
+    endforeach()
+endfunction()
+print_targets(${{draft_SOURCE_DIR}})
+"""
+
+
+def check_targets(build):
+    targets = set(Path(build, "targets").read_text().split(";")) - {""}
+    plain = {name for name in targets if not re.match("chassis|draft_", name)}
+    assert len(targets) > 100 and plain == {"blueprint", "dctl", "protoc-gen-chassis"}, plain
+    assert "... catalyst\n" in run("cmake", "--build", build, "--target", "help"), "a free name is not offered"
+
+
 def from_source(work):
     """FetchContent and plain cmake, from a repository that holds the files of this tree as they are."""
     source, origin = os.environ["DRAFT_SOURCE"], f"{work}/draft.git"
@@ -207,18 +273,22 @@ def from_source(work):
 FetchContent_Declare(draft GIT_REPOSITORY file://{origin} GIT_TAG main)
 FetchContent_MakeAvailable(draft)""")
         f.seek(0)
-        f.write(text + add_own_opentelemetry(f"{work}/service"))
+        f.write(text + add_own_opentelemetry(f"{work}/service") + add_own_targets(f"{work}/service"))
     jobs = f"-j{os.cpu_count()}"
-    run("cmake", "-S", f"{work}/service", "-B", f"{work}/fetched", raft,
+    run("cmake", "-S", f"{work}/service", "-B", f"{work}/fetched", raft, LTO, "-DCMAKE_C_FLAGS=-flto",
         "-DCMAKE_RULE_MESSAGES=OFF")  # make would start cmake to print each line
     run("cmake", "--build", f"{work}/fetched", jobs)
     call(f"{work}/fetched/hello", work, greet)
+    call(f"{work}/fetched/counter", work, count)
     run(f"{work}/fetched/own")
+    assert run(f"{work}/fetched/kit_test", "--seeds", "2").endswith("1 passed, 0 failed")
+    check_targets(f"{work}/fetched")
     assert not glob.glob(f"{work}/fetched/_deps/draft-build/bin/blueprint"), "more was built than is used"
 
     if ALL:
         prefix = f"{work}/prefix"
-        run("cmake", "-S", f"{work}/draft", "-B", f"{work}/plain", raft, "-DCMAKE_BUILD_TYPE=None")
+        run("cmake", "-S", f"{work}/draft", "-B", f"{work}/plain", raft, "-DCMAKE_BUILD_TYPE=None",
+            "-DCMAKE_C_FLAGS=-flto")
         run("cmake", "--build", f"{work}/plain", jobs)
         run("cmake", "--install", f"{work}/plain", "--prefix", prefix)
         call(with_pkg_config(prefix, work), work, greet)
@@ -236,6 +306,10 @@ def greet(port):
     greeting = post(port, "demo.hello.v1.HelloService/Hello", {"name": "stranger"})
     assert greeting["greeting"] == {"data": "hello stranger"}, greeting
     assert greeting["time"] == "1970-01-01T00:00:00Z", greeting
+
+
+def greet_ada(port):
+    assert post(port, "shop.greet.v1.GreetService/Greet", {"name": "Ada"}) == {"text": "hello Ada"}
 
 
 def create_and_read(port):
@@ -293,6 +367,8 @@ def main():
         sys.exit(77)
     with tempfile.TemporaryDirectory(dir=os.environ.get("DRAFT_TMP")) as work:
         shutil.copytree(os.path.join(HERE, "service"), os.path.join(work, "service"))
+        with open(f"{work}/service/main.c", "a", encoding="utf-8") as f:
+            f.write(OWN_NAMES + "int record_encode = 1; /* only chassis::replica declares it */\n")
         if sys.argv[1:] == ["source"]:
             from_source(work)
             return
@@ -301,10 +377,8 @@ def main():
         run("flock", f"{folder}/cmake_install.cmake", "cmake", "--install", folder, "--prefix", prefix)
         for name in ("share/doc/draft/NOTICE", "share/doc/draft/LICENSE", "bin/dctl"):
             assert os.path.exists(os.path.join(prefix, name)), f"{name} is not installed"
-        with open(f"{work}/service/main.c", "a", encoding="utf-8") as f:
-            f.write("int session_start = 1, record_encode = 1; /* also names inside the chassis */\n")
-        for build, talk in ((with_cmake, greet), (with_pkg_config, greet),
-                            (crud, create_and_read), (replicated, count)):
+        for build, talk in ((with_cmake, greet), (with_pkg_config, greet), (with_meson, greet_ada),
+                            (statically, greet_ada), (crud, create_and_read), (replicated, count)):
             print(build.__name__, flush=True)
             call(build(prefix, work), work, talk)
         test_kit(prefix, work)
