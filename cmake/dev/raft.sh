@@ -23,7 +23,18 @@ raft_prefix() {
 
 raft_file() {
     find "$deps_dir/" -maxdepth 1 \( -name "raft[-_]$raft_version*.tar.gz" -o \
-        -name "libraft-dev_$raft_version-*_$(dpkg --print-architecture 2>/dev/null).deb" \) -print -quit
+        -name "libraft-dev_$raft_version-*_$(dpkg --print-architecture 2>/dev/null).deb" \) -print -quit 2>/dev/null || true
+}
+
+raft_must_be_built() {
+    ! raft_prefix >/dev/null && [[ $(raft_file) = *.tar.gz || $system = noble ]]
+}
+
+# A line for the list of what is missing.
+raft_missing() {
+    raft_prefix >/dev/null || { [ "$no_install" = 0 ] && [ -n "$(raft_file)" ]; } ||
+        echo "  libraft $raft_version (libraft.a of cowsql/raft, or its sources at build/deps/raft-$raft_version.tar.gz)$(
+            [ "$has_apt" = 0 ] || echo ", which ./dev deps fetches")"
 }
 
 raft_fetch() {
@@ -32,8 +43,7 @@ raft_fetch() {
     case $system in
     bookworm) private_apt deb bookworm-backports "$advice" download "libraft-dev=$raft_version*" ;;
     noble) private_apt deb-src resolute "$advice" source --download-only raft ;; # its own is too old
-    trixie) private_apt deb trixie "$advice" download "libraft-dev=$raft_version*" ;;
-    *) die "libraft is missing: $advice" ;;
+    *) private_apt deb "$(system_suite)" "$advice" download "libraft-dev=$raft_version*" ;;
     esac
     [ -n "$(raft_file)" ] || die "the mirror has another libraft than $raft_version: $advice"
 }
@@ -41,7 +51,6 @@ raft_fetch() {
 # Only the core is used, so the parts on libuv and LZ4 are left out.
 raft_build() {
     local source=$deps_dir/raft/source log=$deps_dir/raft.log
-    packages_install raft
     mkdir -p "$source"
     tar -xf "$1" -C "$source" --strip-components=1 --no-same-owner || cannot_unpack "$1"
     (cd "$source" && autoreconf -i &&

@@ -16,20 +16,27 @@ source_install() {
     say "fetching the sources of $name"
     rm -rf "$folder.new"
     mkdir -p "$folder.new"
-    [ -n "$(source_archive "$name")" ] || private_apt deb-src "$system" \
+    [ -n "$(source_archive "$name")" ] || private_apt deb-src "$(system_suite)" \
         "put its sources at build/deps/$name-VERSION.tar.gz" source --download-only "$name"
     tar -xf "$(source_archive "$name")" -C "$folder.new" --strip-components=1 --no-same-owner \
         --wildcards "$@" || cannot_unpack "$(source_archive "$name")"
     mv "$folder.new" "$folder"
 }
 
-sources_install() {
-    local name missing=()
-    for name in nanopb mbedtls grpc; do
-        [ -d "$deps_dir/$name" ] || [ -n "$(source_archive $name)" ] || missing+=("$name-VERSION.tar.gz")
+needs_sources() { [[ " $* " =~ \ (test|lint|fuzz)\  ]]; } # GROUP…
+
+# Lines for the list of what is missing.
+sources_missing() {
+    local source name
+    for source in "nanopb 0.4" "mbedtls 2.28 or 3.6" "grpc 1.51"; do
+        name=${source%% *}
+        [ -d "$deps_dir/$name" ] || [ -n "$(source_archive "$name")" ] ||
+            echo "  the sources of $source (build/deps/$name-VERSION.tar.gz)$(
+                [ "$has_apt" = 0 ] || echo ", which ./dev deps fetches")"
     done
-    [ "$system" != other ] || [ ${#missing[@]} = 0 ] || die "tests need the sources of nanopb 0.4," \
-        "mbedTLS 2.28 or 3.6 and gRPC 1.51. Put these into build/deps: ${missing[*]}"
+}
+
+sources_install() {
     source_install nanopb
     source_install mbedtls
     source_install grpc '*/src/ruby/pb' '*/src/python/grpcio_tests/tests' '*/src/proto/grpc/testing'

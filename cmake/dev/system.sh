@@ -1,15 +1,22 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2016
 # Which system this is, and its archive of packages.
 
-# The code name of a system on which ./dev installs packages itself, else "other".
-system=$(
+# system: the code name of a system that ./dev knows, or of the one that it is made from, else "other".
+# archive: debian or ubuntu for these two and what is made from them, else "none".
+read -r system archive < <(
     # shellcheck source=/dev/null
     . "${DRAFT_OS_RELEASE:-/etc/os-release}" 2>/dev/null || true
-    case ${VERSION_CODENAME:-} in
-    bookworm | trixie | noble) echo "$VERSION_CODENAME" ;;
-    *) echo other ;;
+    name=${UBUNTU_CODENAME:-${DEBIAN_CODENAME:-${VERSION_CODENAME:-}}}
+    case "$name: ${ID:-} ${ID_LIKE:-} " in
+    bookworm:* | trixie:*) echo "$name debian" ;;
+    noble:*) echo noble ubuntu ;;
+    *" ubuntu "*) echo other ubuntu ;;
+    *" debian "*) echo other debian ;;
+    *) echo other none ;;
     esac
 )
+has_apt=1
+[ "$archive" != none ] || has_apt=0
 deps_dir=${DRAFT_DEPS:-$root/build/deps}
 
 # limited COMMAND…: for what fetches from the network.
@@ -20,26 +27,31 @@ limited() {
     return $code
 }
 
-# A PPA or a vendor's archive may have the same code name and component.
-system_mirror() {
-    local origin=Debian
-    [ "$system" != noble ] || origin=Ubuntu
-    apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' "Codename: $system" \
-        'Component: main' "Origin: $origin" | sed -n 1p
+# apt_sources FORMAT [FILTER]: of the archive's main sources. A PPA or a vendor's archive may have the
+# same code name and component.
+apt_sources() {
+    apt-get indextargets --format "$1" 'Created-By: Packages' "${@:2}" 'Component: main' "Origin: ${archive^}"
 }
+
+# The code name in the archive. Debian unstable has that of testing in its os-release.
+system_suite() {
+    if [ "$system" != other ]; then echo "$system"; else apt_sources '$(CODENAME)' | sed -n '/-/!{p;q}'; fi
+}
+
+system_mirror() { apt_sources '$(REPO_URI)' "Codename: $(system_suite)" | sed -n 1p; }
 
 # private_apt deb|deb-src SUITE ADVICE ARGUMENT…: apt-get in build/deps, with one source at the
 # machine's own mirror and with lists and a cache of its own. The archive's signature is checked.
 # SUITE may be several. With apt_arch set, for that architecture and as if nothing were installed.
 private_apt() {
-    local apt=$deps_dir/apt archive=debian components=main keyring uri log
+    local apt=$deps_dir/apt components=main keyring uri log
     local kind=$1 suites=$2 advice=$3 suite
     shift 3
-    [ "$system" != other ] || die "${*: -1} cannot be fetched on this system; $advice"
-    [ "$system" != noble ] || archive=ubuntu components="main universe"
+    [ "$has_apt" = 1 ] || die "${*: -1} cannot be fetched on this system; $advice"
+    [ "$archive" != ubuntu ] || components="main universe"
     keyring=/usr/share/keyrings/$archive-archive-keyring.gpg
     uri=$(system_mirror)
-    [ -n "$uri" ] || die "apt knows no source of $system main (run apt-get update), so there is" \
+    [ -n "$uri" ] || die "apt knows no main source of ${archive^} (run apt-get update), so there is" \
         "nowhere to fetch ${*: -1} from; $advice"
     rm -rf "$apt/new" # only whole downloads leave it
     mkdir -p "$apt/lists/partial" "$apt/cache/archives/partial" "$apt/etc" "$apt/new"
@@ -67,7 +79,7 @@ need_debian() {
     [[ $system =~ ^(bookworm|trixie)$ ]] || die "$1 needs Debian 12 or 13"
 }
 
-# debian_root SUITE PACKAGE: build/deps/SUITE-PACKAGE.tar, a minimal Debian with that package. It comes from
+# debian_root SUITE PACKAGE,…: build/deps/SUITE-PACKAGE,….tar, a minimal Debian with those packages. It comes from
 # the machine's own mirror, once. Its mounts and processes live in namespaces that end with mmdebstrap.
 debian_root() {
     local log=$deps_dir/$1.log mirror

@@ -150,27 +150,8 @@ test_in_each() {
     test_in "$1" "$pattern"
 }
 
-# The README's two commands and --full in a clean Debian 13, on the files that git knows, as they are now.
-# The system stays in build/debian13, so a second run installs and builds only what has changed.
-debian13_test() {
-    local folder=$root/build/debian13
-    [ "$(id -u)" = 0 ] || die "the test in a clean Debian 13 needs root: run it with sudo"
-    if [ ! -d "$folder" ]; then
-        debian_root trixie mount
-        rm -rf "$folder.new" && mkdir -p "$folder.new"
-        tar -xf "$debian_root_tar" -C "$folder.new"
-        git clone --quiet "$root" "$folder.new/draft"
-        mv "$folder.new" "$folder"
-    fi
-    git -C "$folder/draft" fetch --quiet "$root" "$(git stash create | grep . || echo HEAD)"
-    git -C "$folder/draft" checkout --quiet --force FETCH_HEAD
-    run_script tests/systems/enter.sh "$folder" sh -c \
-        './dev up --detach && ./dev down && ./dev test ${1:+"$1"} && { [ -n "$1" ] || ./dev test --full; }' \
-        sh "$1"
-}
-
 cmd_test() {
-    local presets=(release) special='' pattern='' foreign=0 kind=''
+    local presets=(release) special='' pattern='' foreign=0 kind='' groups=(build test)
     export DRAFT_ALL=0     # 1: the long form of the tests that have one
     export DRAFT_REBUILD=0 # 1: also the tests that build all of Draft once more
     unset DRAFT_FOREIGN
@@ -179,7 +160,7 @@ cmd_test() {
     --packages) test_packages; return ;;
     esac
     while [ $# -gt 0 ]; do
-        if [[ $1 =~ ^--(full|asan|tsan|ci|all|board|debian13|arch|one-port|containers|coverage)$ ]]; then
+        if [[ $1 =~ ^--(full|asan|tsan|ci|all|board|debian12|debian13|unstable|newest-grpc|arch|one-port|containers|coverage)$ ]]; then
             [ "${kind:-$1}" = "$1" ] || usage_error "test: $kind and $1 do not go together"
             kind=$1
         fi
@@ -192,7 +173,9 @@ cmd_test() {
               unsanitized+='|draco-outage'
               release_tests=(-LE '^quick$' -E "$too_long_for_ci") ;; # .ci/run has run the quick ones
         --all) presets=(release asan tsan) foreign=1 DRAFT_REBUILD=1 DRAFT_ALL=1 ;;
-        --board | --debian13 | --containers | --coverage) special=${1#--} ;;
+        --board | --containers | --coverage) special=${1#--} ;;
+        --debian12 | --debian13 | --unstable) special=${1#--} groups=(build quick) ;;
+        --newest-grpc) special=newest_grpc ;;
         --one-port) special=one_port ;;
         --packages) usage_error "test: --packages goes alone" ;;
         --arch)
@@ -208,8 +191,8 @@ cmd_test() {
     [ "$DRAFT_ALL" = 0 ] || [ -n "$pattern" ] || [ "$(id -u)" = 0 ] ||
         die "test --all needs root for its clean Debian 13: run it with sudo, or give a pattern"
     [ "$foreign" = 0 ] || timed "installing foreign programs" foreign_install
-    deps_install build test
-    [ "$DRAFT_ALL" = 0 ] || deps_install long
+    [ "$DRAFT_ALL" = 0 ] || groups+=(long)
+    deps_install "${groups[@]}"
     if [ -n "$special" ]; then
         "${special}_test" "$pattern"
     else
@@ -219,7 +202,7 @@ cmd_test() {
         if [ "$DRAFT_ALL" = 1 ] && [ -z "$pattern" ]; then
             run_script ./dev sim --seeds 2000
             containers_test ""
-            debian13_test ""
+            clean_debian_test trixie --full
         fi
     fi
     test_report "$pattern"

@@ -158,27 +158,56 @@ up_running() { up_process "$1/pid" "build/up/${1##*/}/draft.yaml" >/dev/null; }
 
 # No port of the draft.yaml has a listener on 127.0.0.1 or on all addresses.
 up_check_ports() {
-    local port taken=()
-    while read -r port; do
+    local port service taken=()
+    while read -r port service; do
         ! up_haproxy "$up_dir" $((port - up_entry + 1)) >/dev/null || continue # Fuse takes it over
         ! grep -qsE "^ *[0-9]+: (0+|0100007F|7F000001):$(printf %04X "$port") [0:]+ 0A " /proc/net/tcp{,6} ||
-            taken+=("$port")
-    done < <(sed -n 's/^ *- .\?--[a-z._]*port=\([0-9]*\).*/\1/p' "$up_dir/draft.yaml")
-    [ ${#taken[@]} = 0 ] || die "another program listens on port ${taken[*]}; ss -ltnp names it"
+            taken+=("$port (needed by $service)")
+    done < <(awk '$2 == "name:" { name = $3 }
+        sub(/^ *- .?--[a-z._]*port=/, "") { print $0 + 0, name }' "$up_dir/draft.yaml")
+    [ ${#taken[@]} = 0 ] || die "another program listens on port ${taken[*]}; sudo ss -ltnp names it"
 }
 
-# Wait until dctl run says that all are healthy.
+# Prints "SERVICE: CAUSE" for each service of the log that has started and is not healthy.
+# The cause is its failed check, or its fatal error, or its last line. With ENDS, only for
+# services that have ended that often, or that cannot start their HAProxy.
+up_causes() { # [ENDS]
+    awk -v least="${1:-0}" '$2 != "|" { next }
+        { name = $1; text = $0; sub(/^[^|]*\| /, "", text) }
+        text ~ /"level":"fatal"/ && sub(/.*"error":"/, "", text) {
+            sub(/"(,"[a-z_]*":.*|})$/, "", text); last[name] = text; fatal[name] = 1; next }
+        text !~ /^-- / { if (!fatal[name]) last[name] = text; next }
+        text ~ /^-- started as/ { last[name] = ""; fatal[name] = 0
+            if (!(name in cause)) cause[name] = "it has not answered yet" }
+        text ~ /^-- healthy/ { delete cause[name]; ends[name] = 0 }
+        sub(/^-- not healthy yet: /, "", text) { cause[name] = text; if (text ~ /does not run: /) ends[name] = least }
+        sub(/^-- cannot be started: /, "", text) { cause[name] = text; ends[name]++ }
+        sub(/^-- ended /, "", text) {
+            cause[name] = "it ended " text (last[name] == "" ? "" : ": " last[name]); ends[name]++ }
+        END { for (name in cause) if (ends[name] >= least) print "  " name ": " cause[name] }' "$up_dir/log" | sort
+}
+
+# Waits until dctl run says that all are healthy. A service that keeps ending is not waited for.
 up_wait() {
-    local i
-    for ((i = 0; i < 600; i++)); do
+    local i causes
+    for ((i = 1; i <= 600; i++)); do
         [ ! -f "$up_dir/ready" ] || return 0
         kill -0 "$(cat "$up_dir/pid")" 2>/dev/null || break
+        ((i % 10 != 0)) || [ -z "$(up_causes 3)" ] || break
         sleep 0.1
     done
-    tail -n 15 "$up_dir/log" >&2
+    causes=$(up_causes)
     down_one "$up_dir"
-    die "not everything became healthy (whole log: $up_dir/log); the stored data" \
-        "may be of another version (./dev clean forgets it)"
+    if [ -n "$causes" ]; then
+        say "not healthy:"
+        printf '%s\n' "$causes" >&2
+    else
+        tail -n 15 "$up_dir/log" >&2
+    fi
+    check_folders "$up_dir" # a full disk also cuts the log short
+    [[ ! $causes =~ format|damaged|corrupt ]] ||
+        say "to start without the stored data, remove $up_dir"
+    die "the start failed (whole log: $up_dir/log)"
 }
 
 # The examples register in the background once they are ready.
@@ -391,16 +420,18 @@ cmd_up() {
         shift
     done
     [[ $nodes =~ ^(1|3)$ ]] || usage_error "up: --nodes 1 or --nodes 3"
+    up_dir=$root/build/up/$nodes
+    check_folders "$up_dir"
     mkdir -p build
     exec 9>build/up.lock # held until the services are healthy
     flock -n 9 || die "another ./dev up is starting in this folder"
     for other in "$root"/build/up/*/; do
         ! up_running "${other%/}" || die "it is running already: ./dev down stops it"
     done
-    deps_install build 9>&-
+    deps_install build up 9>&-
     say "building"
     build release installed echo crud audit 9>&-
-    up_dir=$root/build/up/$nodes
+    check_folders "$up_dir"
     mkdir -p "$up_dir"
     rm -f "$up_dir/ready"
     up_write_project "$nodes"
@@ -415,6 +446,7 @@ cmd_up() {
     up_wait_registered
     up_smoke || { down_one "$up_dir"; die "the conversation failed (log: build/up/$nodes/log)"; }
     up_summary "$nodes"
+    report_left_out release
     if [ "$detach" = 1 ]; then
         say "./dev down stops it"
         return

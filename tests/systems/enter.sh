@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# enter.sh ROOT COMMAND…: runs the command in /draft of the system in the folder ROOT, as root.
+# enter.sh ROOT COMMAND…: runs the command in /draft of the system in the folder ROOT, as a normal user
+# who may use sudo, and with the PATH that Debian gives such a user.
 # Its mounts and processes end with it. The network is this machine's, for apt and npm.
 set -euo pipefail
 if [ $$ != 1 ]; then
@@ -20,7 +21,13 @@ pivot_root . mnt
 hash -r
 umount -l /mnt
 cd /draft
+if ! id stranger >/dev/null 2>&1; then
+    /usr/sbin/useradd --create-home --shell /bin/bash stranger
+    echo 'stranger ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/stranger
+fi
+chown -R stranger: /draft /home/stranger
 # This shell stays as process 1, which must collect orphans.
-env -i HOME=/root LANG=C.UTF-8 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin \
+setpriv --reuid=stranger --regid=stranger --init-groups \
+    env -i HOME=/home/stranger USER=stranger LANG=C.UTF-8 PATH=/usr/local/bin:/usr/bin:/bin:/usr/local/games:/usr/games \
     NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt "$@"
 exit

@@ -3,6 +3,7 @@
 are asked. `./dev test --debian13` is the long form, on a real system."""
 import fcntl
 import os
+import re
 import shutil
 import socket
 import tarfile
@@ -15,18 +16,21 @@ RAFT_H = "".join(f"#define RAFT_VERSION_{part} {n}\n" for part,
                  n in (("MAJOR", 0), ("MINOR", 22), ("RELEASE", 1)))
 APT = """echo "$*" >>"$SYSTEM/asked"
 case $* in
+indextargets*CODENAME*) echo sid-updates; echo sid ;;
 indextargets*"Origin: $ORIGIN"*) echo file:/mirror ;;
 indextargets*) echo file:/vendor; echo file:/mirror ;;
 *source\\ --download-only\\ raft) cat "$DRAFT_DEPS/apt/etc/sources.list" >>"$SYSTEM/asked"
     cp "$SYSTEM/raft.tar.gz" raft_0.22.1.orig.tar.gz ;;
+*download\\ libraft*) cat "$DRAFT_DEPS/apt/etc/sources.list" >>"$SYSTEM/asked" ;;
 *download\\ node-llhttp) touch node-llhttp_8_all.deb ;;
 esac"""
+DPKG_QUERY = """sed -n 's/^install //p' "$SYSTEM/asked" | tr ' ' '\\n' | sed 's/^/ii /'"""
 
 
 class System:
     """A copy of ./dev, whose builds only write down how cmake was called."""
 
-    def __init__(self, running, codename):
+    def __init__(self, running, codename, like=""):
         self.root = Path(running.directory("a system"))
         self.bin, self.deps = self.root / "bin", self.root / "build/deps"
         self.origin = "Ubuntu" if codename == "noble" else "Debian"
@@ -36,16 +40,21 @@ class System:
         shutil.copytree(f"{processes.SOURCE}/cmake", self.root / "cmake")
         raft = self.root / "cmake/dev/raft.sh"  # this machine may have one installed
         raft.write_text(raft.read_text().replace("/usr/local /usr;", f"'{self.root}/usr';"))
-        (self.root / "os-release").write_text(f"VERSION_CODENAME={codename}\n")
+        (self.root / "os-release").write_text(f"VERSION_CODENAME={codename}\nID_LIKE={like}\n")
         (self.root / "asked").touch()
         for name, text in (("apt-get", APT), ("cmake", 'echo "cmake $*" >>"$SYSTEM/asked"'),
-                           ("dpkg-query", ":"),
+                           ("dpkg-query", DPKG_QUERY),
                            ("sudo", 'exec "$@"'), ("sh", 'shift 4; apt-get install "$@"')):
             self.program(name, text)
 
     def program(self, name, text):
         (self.bin / name).write_text(f"#!/bin/sh\n{text}\n")
         (self.bin / name).chmod(0o755)
+
+    def lack(self, header):
+        """This machine has it, so the probe asks for another."""
+        text = Path(processes.SOURCE, "cmake/packages.txt").read_text()
+        (self.root / "cmake/packages.txt").write_text(text.replace(header, "none.h") if header else text)
 
     def install_raft(self, header=RAFT_H):
         for name, text in (("include/raft.h", header), ("lib64/libraft.a", "")):
@@ -108,20 +117,52 @@ def llhttp_is_unpacked_where_apt_cannot_install_it(running):
 
 def another_system_is_told_what_to_install(running):
     system = System(running, "")
+    system.program("pkg-config", '[ "$2" != lmdb ] && [ "$2" != rdkafka ]')
+    system.lack("google/protobuf/compiler/plugin.proto")
+    done = system.dev("test", "--full")
+    names = [line.split(" (")[0].strip() for line in done.err.splitlines() if line.startswith("  ")]
+    check(done.code == 3 and {"liblmdb-dev", "libprotoc-dev", "librdkafka-dev", "libraft 0.22.1",
+                              "the sources of nanopb 0.4"} <= set(names), f"one run names all: {names}")
+    check("  librdkafka-dev (pkg-config: rdkafka), optional" in system.dev("build").err, "and what is optional")
+    system.lack(None)
+    system.program("pkg-config", '[ "$2" != rdkafka ]')
+    system.install_raft()
+    (system.root / "build/release").mkdir()
+    (system.root / "build/release/left-out.txt").write_text("WebSockets (needs libwslay-dev)\n")
+    done = system.dev("build")
+    check(done.code == 0 and "-DDRAFT_WERROR=OFF" in system.asked(), "without an optional one, it builds")
+    check(done.err.endswith("has left out:\n  WebSockets (needs libwslay-dev)\n"), "and names what it lacks")
+    check(all(line.startswith("cmake") for line in system.asked().splitlines()), "apt is never asked")
+    lines = Path(processes.SOURCE, "cmake/packages.txt").read_text().split("\n[build]\n")[1].split("\n\n")[0]
+    check(all(len(line.split()) > 1 for line in lines.splitlines()), "each package of the build has a probe")
+
+
+def any_system_with_apt_gets_its_packages(running):
+    system = System(running, "forky", like="debian")
+    system.program("pkg-config", '[ "$2" != lmdb ] || grep -q liblmdb-dev "$SYSTEM/asked"')
+    done = system.dev("build", "--no-install")
+    check(done.code == 3 and "apt-get install --no-install-recommends liblmdb-dev" in done.err
+          and "libraft 0.22.1" in done.err and not system.asked(), f"it prints the one command: {done.err}")
+    system.dev("build")
+    check(re.search("^install .*liblmdb-dev", system.asked(), re.M) and "libgrpc-dev" not in system.asked(),
+          "it installs what its probes miss")
+    check("file:/mirror sid main" in system.asked(), "and fetches libraft from the system's suite")
+
+
+def a_user_without_sudo_is_stopped_only_for_the_build(running):
+    system = System(running, "bookworm")
+    system.install_raft()
+    system.program("id", '[ "$1" != -u ] || echo 1000')
+    system.program("sudo", 'echo "sudo $*" >>"$SYSTEM/asked"; exit 1')
+    system.program("dpkg-query", 'echo "ii node-llhttp"')
+    system.program("pkg-config", '[ "$2" != rdkafka ]')
+    done = system.dev("build")
+    check(done.code == 0 and re.search("without these optional packages: .*librdkafka-dev", done.err), done.err)
+    check("sudo true" not in system.asked() and "install" not in system.asked(), "no password is asked for")
     system.program("pkg-config", '[ "$2" != lmdb ]')
     done = system.dev("build")
-    check(done.code == 3 and done.err.splitlines()[1:] == ["  liblmdb-dev (pkg-config: lmdb)"],
-          "a missing library is named")
-    system.program("pkg-config", ":")
-    done = system.dev("build")
-    check(done.code == 1 and "install libraft 0.22.1" in done.err, "so is libraft")
-    system.install_raft()
-    check(system.dev("build").code == 0 and "-DDRAFT_WERROR=OFF" in system.asked(),
-          "when all is there, it builds")
-    check(all(line.startswith("cmake") for line in system.asked().splitlines()), "apt is never asked")
-    system.program("pkg-config", '[ "$2" != rdkafka ]')
-    check(system.dev("build").code == 0 and "librdkafka-dev (" in system.dev("test", "--full").err,
-          "only the tests need the library of a plugin")
+    check(done.code == 3 and "as root: apt-get update && apt-get install --no-install-recommends liblmdb-dev"
+          in done.err, done.err)
 
 
 def the_quick_run_installs_and_builds_less(running):
@@ -143,14 +184,13 @@ def the_quick_run_installs_and_builds_less(running):
     system.program("../tests/lib/changed.py", '[ "$2" != chassis/sql/pool.c ] || echo 3,5')
     done = system.dev("test")
     check("-I 0,0,0,3,5" in system.asked() and "5 more tests are left" in done.out, "a change adds its tests")
-    asked = system.asked()
     system.dev("test", "--full")
-    check(all(name in system.asked()[len(asked):] for name in ("python3-grpcio", "samba")), "--full has all")
+    check("samba" in system.asked(), "--full has all")
 
 
 def foreign_tests_say_that_they_need_micromamba(running):
     system = System(running, "bookworm")
-    for name in ("bash", "dirname", "nproc", "awk", "sort", "cat"):
+    for name in ("bash", "dirname", "nproc", "awk", "sort", "cat", "df"):
         (system.bin / name).symlink_to(shutil.which(name))
     done = system.dev("test", "--foreign", path="/nowhere")
     check(done.code == 1 and "need micromamba" in done.err and "postgresql=18" in done.err, done.err.strip())
@@ -159,6 +199,7 @@ def foreign_tests_say_that_they_need_micromamba(running):
 def half_an_installation_is_named(running):
     system = System(running, "bookworm")
     system.install_raft()
+    system.program("dpkg-query", ":")
     check("dpkg does not list: " in system.dev("build").err, "apt-get has installed nothing")
     system.program("micromamba", 'mkdir -p "$5/conda-meta"; cd "$5/conda-meta"; '
                                  'touch coredns-1.8.4-0.json grpcurl-1.9.3-0.json')
@@ -232,6 +273,7 @@ def cmake_takes_grpc_from_1_51_on(running):
 
 main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_sources,
      llhttp_is_unpacked_where_apt_cannot_install_it, another_system_is_told_what_to_install,
+     any_system_with_apt_gets_its_packages, a_user_without_sudo_is_stopped_only_for_the_build,
      a_download_that_hangs_or_breaks_leaves_nothing_behind, wrong_arguments_are_named,
      up_and_down_leave_others_alone, foreign_tests_say_that_they_need_micromamba,
      the_quick_run_installs_and_builds_less,
