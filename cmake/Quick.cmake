@@ -1,5 +1,5 @@
 # What plain `./dev test` runs: the tests with the label "quick". The target quick_tests builds their programs.
-# They need only the packages of [build] and [quick] in packages.txt.
+# They need only the packages of [build], [up] and [quick] in packages.txt.
 #
 # A test of these kinds is quick unless it is listed below. Each simulation has a quick form with two seeds.
 # QUICK in tests/lib/register.py names the end-to-end files.

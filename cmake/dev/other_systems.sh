@@ -7,7 +7,7 @@ clean_debian_test() {
     local folder=$root/build/$1 git=(git -c safe.directory='*')
     [ "$(id -u)" = 0 ] || die "the test in a clean Debian needs root: run it with sudo"
     if [ ! -d "$folder" ]; then
-        debian_root "$1" mount,sudo
+        debian_root "$1" mount
         rm -rf "$folder.new" && mkdir -p "$folder.new"
         tar -xf "$debian_root_tar" -C "$folder.new"
         git clone --quiet --no-hardlinks "$root" "$folder.new/draft"

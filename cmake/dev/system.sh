@@ -79,7 +79,7 @@ need_debian() {
     [[ $system =~ ^(bookworm|trixie)$ ]] || die "$1 needs Debian 12 or 13"
 }
 
-# debian_root SUITE PACKAGE,…: build/deps/SUITE-PACKAGE,….tar, a minimal Debian with those packages. It comes from
+# debian_root SUITE PACKAGE: build/deps/SUITE-PACKAGE.tar, a minimal Debian with that package. It comes from
 # the machine's own mirror, once. Its mounts and processes live in namespaces that end with mmdebstrap.
 debian_root() {
     local log=$deps_dir/$1.log mirror

@@ -76,16 +76,16 @@ class Page:
 
 
 def sources(root: Path) -> Iterator[tuple[str, str, str, str]]:
-    """Group, path, name in an #include, and page of each header. Install.cmake lists the kit's."""
+    """Group, path, name in an #include, and page of each header. Library.cmake lists the kit's."""
     for group, folder in (("The chassis", "chassis"), ("Plugins", "chassis/plugin")):
         for path in sorted((root / "chassis/include" / folder).glob("*.h")):
             prefix = "plugin-" if group == "Plugins" else ""
             yield group, str(path.relative_to(root)), f"<{folder}/{path.name}>", f"{prefix}{path.stem}.md"
-    install = root / "cmake/Install.cmake"
-    if not install.exists():
+    library = root / "cmake/Library.cmake"
+    if not library.exists():
         return
-    kit = re.search(r"foreach\(header ([^)]+)\)", install.read_text(encoding="utf-8"))
-    assert kit, "cmake/Install.cmake no longer lists the headers of the replica kit"
+    kit = re.search(r"set\(CHASSIS_REPLICA_HEADERS ([^)]+)\)", library.read_text(encoding="utf-8"))
+    assert kit, "cmake/Library.cmake no longer lists the headers of the replica kit"
     for name in kit[1].split():
         yield "Replicated services", f"chassis/replica/{name}.h", f"<replica/{name}.h>", f"replica-{name}.md"
     yield from SINGLE_HEADERS

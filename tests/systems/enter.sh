@@ -21,13 +21,11 @@ pivot_root . mnt
 hash -r
 umount -l /mnt
 cd /draft
-if ! id stranger >/dev/null 2>&1; then
-    /usr/sbin/useradd --create-home --shell /bin/bash stranger
-    echo 'stranger ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/stranger
-fi
-chown -R stranger: /draft /home/stranger
+id dev >/dev/null 2>&1 || # the commands of the dev container make the user
+    env -i PATH=/usr/sbin:/usr/bin sh -ec "$(sed -n 's/^RUN //p' .devcontainer/Dockerfile)" </dev/null
+chown -R dev: /draft /home/dev
 # This shell stays as process 1, which must collect orphans.
-setpriv --reuid=stranger --regid=stranger --init-groups \
-    env -i HOME=/home/stranger USER=stranger LANG=C.UTF-8 PATH=/usr/local/bin:/usr/bin:/bin:/usr/local/games:/usr/games \
+setpriv --reuid=dev --regid=dev --init-groups \
+    env -i HOME=/home/dev USER=dev LANG=C.UTF-8 PATH=/usr/local/bin:/usr/bin:/bin:/usr/local/games:/usr/games \
     NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt "$@"
 exit
