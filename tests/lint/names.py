@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """names.py NM BUILD: each global name in the archives that users link has a prefix of Draft's.
 
-The linker takes a program's own function or variable for one of the same name in an archive, without a word."""
+The linker lets a program's own name replace that of an archive, without a word."""
 import re
 import subprocess
 import sys

@@ -84,7 +84,8 @@ def own_service(c):
         (shop / name).write_text(re.search(rf"^`{name}`: .*?```\w+\n(.*?)```", guide, re.S | re.M)[1])
     c.sh("cd /opt/shop; cmake -B build; cmake --build build")
     linking = Path(SOURCE, "docs/reference/linking.md").read_text()
-    c.sh("cd /opt/shop\n" + re.search(r"    mkdir generated\n.*?\n\n", linking, re.S)[0] + "./greet --version")
+    c.sh("cd /opt/shop\n" + re.search(r"    mkdir generated\n.*?\n\n", linking, re.S)[0] +
+         "./greet --version")
     check(c.succeeds("gcc -fsyntax-only /usr/share/chassis/device/draft_device.h"),
           "the device library is there")
     check(c.succeeds("protoc -I/usr/share/chassis/proto -o/dev/null draft/events/v1/events.proto"),

@@ -123,7 +123,7 @@ def another_system_is_told_what_to_install(running):
     names = [line.split(" (")[0].strip() for line in done.err.splitlines() if line.startswith("  ")]
     check(done.code == 3 and {"liblmdb-dev", "libprotoc-dev", "librdkafka-dev", "libraft 0.22.1",
                               "the sources of nanopb 0.4"} <= set(names), f"one run names all: {names}")
-    check("  librdkafka-dev (pkg-config: rdkafka), optional" in system.dev("build").err, "and what is optional")
+    check("  librdkafka-dev (pkg-config: rdkafka), optional" in system.dev("build").err, "and the optional")
     system.lack(None)
     system.program("pkg-config", '[ "$2" != rdkafka ]')
     system.install_raft()
@@ -157,7 +157,7 @@ def a_user_without_sudo_is_stopped_only_for_the_build(running):
     system.program("dpkg-query", 'echo "ii node-llhttp"')
     system.program("pkg-config", '[ "$2" != rdkafka ]')
     done = system.dev("build")
-    check(done.code == 0 and re.search("without these optional packages: .*librdkafka-dev", done.err), done.err)
+    check(done.code == 0 and re.search("these optional packages: .*librdkafka-dev", done.err), done.err)
     check("sudo true" not in system.asked() and "install" not in system.asked(), "no password is asked for")
     system.program("pkg-config", '[ "$2" != lmdb ]')
     done = system.dev("build")

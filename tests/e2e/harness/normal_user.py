@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The README and the first guides for a user who is not root and has Debian's PATH, and what ./dev up and
-dctl run say when a start fails. The programs are those of this build. `./dev test --debian13` is the long form."""
+dctl run say when a start fails. The programs are those of this build.
+`./dev test --debian13` is the long form."""
 import json
 import os
 import re
@@ -58,7 +59,8 @@ def become_user():
 
 
 def dev(*words):
-    done = run([TREE / "dev", *words, "--no-install"], env={"PATH": f"{HOME}/built:{DEBIAN_PATH}"}, seconds=300)
+    done = run([TREE / "dev", *words, "--no-install"], env={"PATH": f"{HOME}/built:{DEBIAN_PATH}"},
+               seconds=300)
     return done.code, done.out + done.err
 
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Services outside the tree, built against an installed chassis: one with CMake's find_package and
-with nothing but pkg-config, protoc and cc; the manual's commands for Meson and a static program; and the crud example, which proves that the examples need
-public headers only; a replicated service, and a test with the test kit.
+with nothing but pkg-config, protoc and cc; the manual's commands for Meson and a static program; and
+the crud example, which proves that the examples need public headers only; a replicated service, and a test
+with the test kit.
 With the argument `source`: built with Draft's sources from git, without ./dev. --all also installs those.
 All are run and called."""
 import glob
@@ -223,9 +224,10 @@ int main(int argc, char **argv) {
 
 
 def add_own_targets(folder):
-    """Adds a replicated service, a test with the kit, and targets with common names. Returns their lines of CMake."""
+    """Adds a replicated service, a test with the kit, and targets with common names. Returns their CMake."""
     draft = os.environ["DRAFT_SOURCE"]
-    Path(folder, "counter.c").write_text(Path(draft, "examples/counter/main.c").read_text("utf-8") + OWN_NAMES)
+    counter = Path(draft, "examples/counter/main.c").read_text("utf-8")
+    Path(folder, "counter.c").write_text(counter + OWN_NAMES)
     return f"""chassis_service(NAME counter SOURCES counter.c SHORT_NAMES LIBS chassis::replica
     PROTOS examples/counter/v1/counter.proto PREFIX counter)
 add_executable(kit_test {HERE}/kit_test.c)
@@ -249,7 +251,7 @@ def check_targets(build):
     targets = set(Path(build, "targets").read_text().split(";")) - {""}
     plain = {name for name in targets if not re.match("chassis|draft_", name)}
     assert len(targets) > 100 and plain == {"blueprint", "dctl", "protoc-gen-chassis"}, plain
-    assert "... catalyst\n" in run("cmake", "--build", build, "--target", "help"), "a free name is not offered"
+    assert "... catalyst\n" in run("cmake", "--build", build, "--target", "help"), "a free name is lost"
 
 
 def from_source(work):
