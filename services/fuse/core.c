@@ -68,9 +68,9 @@ static struct fuse_arrival arrival(void *data, const char *listener, const char 
     for (unsigned i = 0; i < statics->n_listeners; i++) {
         const struct fuse_socket_listener *l = &statics->listeners[i];
         if (strcmp(l->name, listener) == 0) {
-            return (struct fuse_arrival){.entrance = fuse_listener_entrance(l),
-                                         .trusted =
-                                             ip_networks_have(l->trusted, l->n_trusted, client)};
+            bool is_trusted = ip_networks_have(l->trusted, l->n_trusted, client);
+            return (struct fuse_arrival){fuse_listener_entrance(l),
+                                         is_trusted ? fuse_listener_trust(l) : FUSE_TRUST_NOTHING};
         }
     }
     return (struct fuse_arrival){0};

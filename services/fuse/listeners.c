@@ -134,7 +134,8 @@ static int parse_query(struct parse *p, const char *query, struct fuse_socket_li
     struct values log = {.parameter = "access_log", .max = 1};
     struct values size = {.parameter = "max_header_size", .max = 1};
     struct values redirect = {.parameter = "redirect_to_https", .max = 1};
-    struct values *all[] = {&groups, &secrets, &trusted, &log, &size, &redirect, NULL};
+    struct values script = {.parameter = "trust_script_name", .max = 1};
+    struct values *all[] = {&groups, &secrets, &trusted, &script, &log, &size, &redirect, NULL};
     while (*query != '\0') {
         size_t len = strcspn(query, "&"), name = strcspn(query, "=&");
         struct values **values = all;
@@ -149,6 +150,10 @@ static int parse_query(struct parse *p, const char *query, struct fuse_socket_li
             return rc;
         }
         query += len + (query[len] == '&');
+    }
+    l->trusts_script_name = script.n != 0 && strcmp(script.items[0], "true") == 0;
+    if (script.n != 0 && !l->trusts_script_name && strcmp(script.items[0], "false") != 0) {
+        return bad(p, "trust_script_name is neither true nor false");
     }
     l->groups = groups.items;
     l->n_groups = groups.n;
@@ -246,6 +251,7 @@ int fuse_statics_open_listeners(struct fuse_static_set *set,
             .name = "default",
             .address = chassis_arena_strdup(&set->arena, config->listener_address),
             .port = (uint16_t)config->listener_port,
+            .trusts_script_name = config->trusts_script_name,
         };
         struct parse p = {set, "fuse.listener.trusted_proxies", err, NULL};
         int rc = parse_trusted(&p, config->trusted_proxies.items, config->trusted_proxies.n,

@@ -23,6 +23,9 @@
     KEY(trusted_proxies, LIST, "fuse.listener.trusted_proxies", NULL,                              \
         "Addresses or networks (10.0.0.0/8) of the load balancers in front of it. Their "          \
         "X-Forwarded-Proto and the like pass; those of other clients are replaced.")               \
+    KEY(trusts_script_name, BOOL, "fuse.listener.trust_script_name", "false",                      \
+        "Their header SCRIPT_NAME passes too. Only for balancers that replace the client's: "      \
+        "gunicorn cuts it off the path, which leads past guards.")                                 \
     KEY(access_log, STRING, "fuse.listener.access_log", NULL,                                      \
         "File that gets a line of JSON for each of its requests; - = standard output.")            \
     KEY(max_header_size, STRING, "fuse.listener.max_header_size", NULL,                            \
@@ -34,8 +37,8 @@
         "Further listeners of proxies: http://address:port?group=a,b (node groups that have "      \
         "it; none = all) or https://address:port?secret=a,b (certificates, chosen by SNI; with "   \
         "fuse.acme.email the automatic ones are added, and secret may be left out). "              \
-        "Further parameters, joined by &: trusted_proxies, access_log, max_header_size and "       \
-        "redirect_to_https.")                                                                      \
+        "Further parameters, joined by &: trusted_proxies, trust_script_name, access_log, "        \
+        "max_header_size and redirect_to_https.")                                                  \
     KEY(local_port, INT, "fuse.local_port", "0",                                                   \
         "Port of the listener \"draft.local\" on 127.0.0.1, at which programs call gRPC services " \
         "without TLS. It has only the routes that name it. 0 = there is no such listener.",        \

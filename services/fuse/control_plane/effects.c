@@ -117,6 +117,10 @@ static bool tell_cors(struct telling *t, const struct fuse_cors *cors)
 /* False if the client is refused. */
 static bool tell_allowed(struct telling *t, const struct fuse_filters *f, const char *client)
 {
+    if (client == NULL) {
+        tell(t, "allow_addresses", "the last entry of x-forwarded-for is no address");
+        return false;
+    }
     if (client[0] == '\0') {
         tell(t, "allow_addresses", "clients outside %s/%u%s get 403", f->allowed[0].address,
              f->allowed[0].bits, f->n_allowed > 1 ? " and its other networks" : "");

@@ -19,7 +19,7 @@ struct fuse_effects {
 };
 
 /* `request` has its forwarding headers. `route` is NULL if none matches. `client` is the IP
- * address that `allow_addresses` is checked against; "" = not known. */
+ * address that `allow_addresses` is checked against; "" = not known, NULL = unreadable. */
 struct fuse_effects fuse_effects_of(const struct fuse_route *route,
                                     const struct fuse_request *request,
                                     const struct fuse_entrance *entrance, const char *client,

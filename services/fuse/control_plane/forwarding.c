@@ -1,25 +1,105 @@
 #include "fuse/control_plane/forwarding.h"
 
+#include <ctype.h>
 #include <string.h>
 
-const char *const fuse_forwarding_headers[FUSE_FORWARDING_HEADERS] = {
-    "forwarded",
-    "script_name", /* gunicorn cuts it off the path, which would lead past a route's guards */
-    "x-forwarded-client-cert",
-    "x-forwarded-host",
-    "x-forwarded-port",
-    "x-forwarded-prefix",
-    "x-forwarded-proto",
-    "x-forwarded-protocol",
-    "x-forwarded-scheme",
-    "x-forwarded-server",
-    "x-forwarded-ssl",
-    "x-real-ip",
+#include "base/array.h"
+#include "base/assert.h"
+#include "base/host_port.h"
+#include "fuse/control_plane/checks/validate.h"
+#include "fuse/control_plane/regex.h"
+
+static const struct {
+    const char *pattern;
+    enum fuse_trust dropped_up_to;
+} dropped[] = {
+    {"forwarded|x-real-ip", FUSE_TRUST_NOTHING},
+    /* All but X-Forwarded-For. RE2 has no negation. */
+    {"x-forwarded-(?:[!-eg-~]|f[!-np-~]|fo[!-qs-~]|for[!-~])[!-~]*", FUSE_TRUST_NOTHING},
+    /* gunicorn cuts it off the path, which would lead past a route's guards. */
+    {"script[-_]name", FUSE_TRUST_FORWARDING},
+    /* CGI and its heirs read "x_real_ip" as "x-real-ip". */
+    {"x(?:_forwarded[-_]|-forwarded(?:-[!-~]*)?_)[!-~]*|x_real[-_]ip|x-real_ip",
+     FUSE_TRUST_SCRIPT_NAME},
+    /* CGI makes HTTP_PROXY of the first. The second belongs to the upgrade to HTTP/2. */
+    {"proxy|http2-settings", FUSE_TRUST_SCRIPT_NAME},
+};
+_Static_assert(ARRAY_LEN(dropped) <= FUSE_DROPPED_MAX, "callers have room for all");
+
+const char *const fuse_withheld_headers[FUSE_WITHHELD_HEADERS] = {
+    "connection",
+    "expect",
+    "sec-websocket-extensions",
+    "sec-websocket-key",
+    "sec-websocket-version",
+    "te",
+    "upgrade",
+    "x-forwarded-method",
+    "x-forwarded-uri",
+    "x-http-method",
+    "x-http-method-override",
+    "x-method-override",
+    "x-original-method",
+    "x-original-uri",
+    "x-original-url",
+    "x-rewrite-url",
 };
 
+unsigned fuse_forwarding_list_dropped(enum fuse_trust trust,
+                                      const char *ret_patterns[FUSE_DROPPED_MAX])
+{
+    unsigned n = 0;
+    for (size_t i = 0; i < ARRAY_LEN(dropped); i++) {
+        if (trust <= dropped[i].dropped_up_to) {
+            ret_patterns[n++] = dropped[i].pattern;
+        }
+    }
+    return n;
+}
+
+static bool matches_pattern(const char *pattern, const char *text)
+{
+    struct fuse_regex *regex = NULL;
+    int rc = fuse_regex_new(pattern, &regex, &(struct chassis_error){0});
+    CHASSIS_ASSERT(rc == 0);
+    bool matches = fuse_regex_matches(regex, chassis_view_str(text));
+    fuse_regex_free(regex);
+    return matches;
+}
+
+static bool is_dropped(const char *name, enum fuse_trust trust)
+{
+    const char *patterns[FUSE_DROPPED_MAX];
+    unsigned n = fuse_forwarding_list_dropped(trust, patterns), i = 0;
+    while (i < n && !matches_pattern(patterns[i], name)) {
+        i++;
+    }
+    return i < n;
+}
+
+/* Validation asks this for each condition of each route, so no expression is compiled. */
 bool fuse_is_forwarding_header(const char *name)
 {
-    return fuse_list_admits(fuse_forwarding_headers, FUSE_FORWARDING_HEADERS, name);
+    static const char *const names[] = {"forwarded", "script_name", "x-real-ip"};
+    static const char prefix[] = "x-forwarded-";
+    return fuse_list_admits(names, ARRAY_LEN(names), name) ||
+           (strncmp(name, prefix, sizeof prefix - 1) == 0 && strcmp(name, "x-forwarded-for") != 0);
+}
+
+void fuse_forwarding_append_spellings(const char *name, struct chassis_buf *out)
+{
+    for (; *name != '\0'; name++) {
+        if (*name == '-' || *name == '_') {
+            chassis_buf_append_str(out, "[-_]");
+        } else {
+            chassis_buf_printf(out, isalnum((uint8_t)*name) ? "%c" : "\\x%02x", (uint8_t)*name);
+        }
+    }
+}
+
+bool fuse_forwarding_is_valid_host(const char *host)
+{
+    return matches_pattern(FUSE_VALID_HOST, host);
 }
 
 static void add_if_missing(struct fuse_header *headers, unsigned *n, const char *name,
@@ -42,7 +122,7 @@ void fuse_forwarding_apply(struct fuse_request *request, struct fuse_arrival arr
         chassis_arena_alloc(arena, (request->n_headers + 2) * sizeof *headers);
     unsigned n = 0;
     for (unsigned i = 0; i < request->n_headers; i++) {
-        if (arrival.trusted || !fuse_is_forwarding_header(request->headers[i].name)) {
+        if (!is_dropped(request->headers[i].name, arrival.trust)) {
             headers[n++] = request->headers[i];
         }
     }
@@ -52,12 +132,37 @@ void fuse_forwarding_apply(struct fuse_request *request, struct fuse_arrival arr
     request->n_headers = n;
 }
 
-bool fuse_forwarding_is_https(const struct fuse_request *request)
+/* NULL = the header is absent. */
+static const char *find_last_line(const struct fuse_request *request, const char *name)
 {
     for (unsigned i = request->n_headers; i > 0; i--) {
-        if (strcmp(request->headers[i - 1].name, "x-forwarded-proto") == 0) {
-            return strcmp(request->headers[i - 1].value, "https") == 0;
+        if (strcmp(request->headers[i - 1].name, name) == 0) {
+            return request->headers[i - 1].value;
         }
     }
-    return false;
+    return NULL;
+}
+
+bool fuse_forwarding_is_https(const struct fuse_request *request)
+{
+    const char *scheme = find_last_line(request, "x-forwarded-proto");
+    return scheme != NULL && strcmp(scheme, "https") == 0;
+}
+
+const char *fuse_forwarding_find_client(const struct fuse_request *request, enum fuse_trust trust,
+                                        const char *peer, struct chassis_arena *arena)
+{
+    const char *line = find_last_line(request, "x-forwarded-for");
+    if (trust == FUSE_TRUST_NOTHING || line == NULL) {
+        return peer;
+    }
+    const char *comma = strrchr(line, ','), *last = comma != NULL ? comma + 1 : line;
+    last += strspn(last, " \t");
+    if (fuse_is_ip(last)) {
+        return last;
+    }
+    struct host_port parts;
+    return host_port_split(chassis_view_str(last), &parts) && fuse_is_ip(parts.host)
+               ? chassis_arena_strdup(arena, parts.host)
+               : NULL;
 }

@@ -1,8 +1,12 @@
-/* The headers that tell a target how a request reached the proxy.
+/* The headers that tell a target how a request reached the proxy. A client's words never count as the
+ * proxy's.
  *
  * A proxy sets X-Forwarded-Proto and X-Forwarded-Host before it chooses the route. It drops what the
  * client sent of these and their like, unless the client is a trusted proxy: then it only adds what is
  * missing. X-Forwarded-For is appended to for every client, and is one line.
+ *
+ * A load balancer passes on the headers that it does not know. So some are dropped from a trusted proxy too.
+ * The regular expressions are for both PCRE2 and RE2, and must match the whole text.
  * Threads: any. */
 #ifndef FUSE_CONTROL_PLANE_FORWARDING_H
 #define FUSE_CONTROL_PLANE_FORWARDING_H
@@ -12,19 +16,42 @@
 #include "base/network.h"
 #include "decide.h"
 
-enum { FUSE_FORWARDING_HEADERS = 12 };
-/* The dropped headers, in lower case. */
-extern const char *const fuse_forwarding_headers[FUSE_FORWARDING_HEADERS];
+/* Which of its headers a client is believed. Each includes the one before. */
+enum fuse_trust { FUSE_TRUST_NOTHING, FUSE_TRUST_FORWARDING, FUSE_TRUST_SCRIPT_NAME };
+
+enum { FUSE_DROPPED_MAX = 6 };
+/* Lists regular expressions for the names, in lower case, of the headers that are dropped from such a
+ * client. Returns their number. Envoy limits the size of each. */
+unsigned fuse_forwarding_list_dropped(enum fuse_trust trust,
+                                      const char *ret_patterns[FUSE_DROPPED_MAX]);
+/* True for a header that only a trusted proxy may send. */
 bool fuse_is_forwarding_header(const char *name);
+/* Appends a regular expression for this name with "-" and "_" in each other's place. CGI and its heirs
+ * read both alike. */
+void fuse_forwarding_append_spellings(const char *name, struct chassis_buf *out);
+
+/* The headers that Envoy keeps from an authorization server: those of the connection, and a client's
+ * claims about its request. HAProxy sends only those that the route names. */
+enum { FUSE_WITHHELD_HEADERS = 16 };
+extern const char *const fuse_withheld_headers[FUSE_WITHHELD_HEADERS];
+
+/* A valid Host: a name with a port that is a number, or IP addresses, of which gRPC sends a list.
+ * Any other gets 400, because a link that is built from "shop.test:@other.test" leads elsewhere. */
+#define FUSE_VALID_HOST "[^:@/?,\\x23\\x5c\\x20]*(?::[0-9]*)?|[0-9.:,]*|\\[[\\w.:,%\\x5b\\x5d-]*"
+bool fuse_forwarding_is_valid_host(const char *host);
 
 struct fuse_arrival {
     struct fuse_entrance entrance; /* the listener */
-    bool trusted;                  /* the client is one of its trusted proxies */
+    enum fuse_trust trust;         /* in the client */
 };
 /* Changes the request's headers as a proxy does. The new list lives in `arena`. */
 void fuse_forwarding_apply(struct fuse_request *request, struct fuse_arrival arrival,
                            struct chassis_arena *arena);
 /* After that: true if the client has used HTTPS, to this proxy or to a trusted one before it. */
 bool fuse_forwarding_is_https(const struct fuse_request *request);
+/* The client's address: `peer`, or the last entry of a trusted proxy's X-Forwarded-For, without its port
+ * and brackets. NULL if that entry is no IP address. Such a client is in no network. */
+const char *fuse_forwarding_find_client(const struct fuse_request *request, enum fuse_trust trust,
+                                        const char *peer, struct chassis_arena *arena);
 
 #endif

@@ -1,5 +1,5 @@
 # The data plane where there is no Envoy: render is pure, the adapter lives on the loop.
-add_library(draft_fuse_haproxy_render STATIC auth.c automatic.c choice.c condition.c lookup.c backend.c deadline.c
+add_library(draft_fuse_haproxy_render STATIC auth.c automatic.c choice.c claims.c condition.c lookup.c backend.c deadline.c
     early_answer.c files.c filters.c guards.c handover.c no_answer.c releases.c render.c report.c rule_list.c text.c)
 foreach(script auth.lua body_limit.lua early_answer.lua handover.lua no_answer.lua)
     file(READ ${script} bytes HEX)

@@ -109,6 +109,7 @@ void fuse_automatic_write_listeners(const struct fuse_statics *statics, const ch
                            fuse_listener_in_group(l, group), fuse_listener_has_tls(l),
                            l->closed && !l->only_automatic, l->https_port);
         chassis_buf_append_view(&text, verifier != NULL ? verifier->ca : chassis_view(NULL, 0));
+        chassis_buf_append_str(&text, l->trusts_script_name ? " script_name" : "");
         for (unsigned k = 0; k < l->n_trusted; k++) {
             chassis_buf_printf(&text, " %s/%u", l->trusted[k].address, l->trusted[k].bits);
         }

@@ -7,6 +7,7 @@
 #include "fuse/haproxy/auth.h"
 #include "fuse/haproxy/automatic.h"
 #include "fuse/haproxy/choice.h"
+#include "fuse/haproxy/claims.h"
 #include "fuse/haproxy/deadline.h"
 #include "fuse/haproxy/early_answer.h"
 #include "fuse/haproxy/files.h"
@@ -50,7 +51,10 @@ static const char defaults[] = "defaults\n"
                                "    timeout queue 30s\n"
                                "    timeout http-request 30s\n"
                                "    timeout http-keep-alive 1m\n"
-                               "    timeout check 5s\n";
+                               "    timeout check 5s\n"
+                               ".if version_atleast(2.9)\n"
+                               "    timeout client-hs 30s\n"
+                               ".endif\n";
 
 /* Without abortonclose, HAProxy notices that a client has left only when it has data for it. The
  * option is not reliable in a backend: the frontend must know it too. From 3.3 on it is the default. */
@@ -181,54 +185,13 @@ static bool add_host(const char *host, void *data)
     return true;
 }
 
-/* See forwarding.h. In the second pass the headers are our own. CGI and its heirs read "x_real_ip" as
- * "x-real-ip", so those spellings are dropped too. */
-static void write_forwarding(struct render *r, const struct fuse_socket_listener *listener)
-{
-    struct chassis_buf *out = &r->frontends;
-    chassis_buf_append_str(out, "    acl trusted so_name second\n");
-    for (unsigned i = 0; i < listener->n_trusted; i++) {
-        chassis_buf_printf(out, "    acl trusted src %s/%u\n", listener->trusted[i].address,
-                           listener->trusted[i].bits);
-    }
-    chassis_buf_append_str(out, "    http-request del-header '^(?:");
-    for (unsigned i = 0; i < FUSE_FORWARDING_HEADERS; i++) {
-        for (const char *c = fuse_forwarding_headers[i]; *c != '\0'; c++) {
-            chassis_buf_printf(out, *c == '-' ? "[-_]" : "%c", *c);
-        }
-        chassis_buf_append_byte(out, '|');
-    }
-    chassis_buf_printf(out,
-                       "x_forwarded[-_]for|x-forwarded_for)$' -m reg unless trusted\n"
-                       "    http-request add-header x-forwarded-proto %s"
-                       " unless { req.fhdr(x-forwarded-proto) -m found }\n"
-                       "    http-request add-header x-forwarded-host %%[req.fhdr(host)]"
-                       " if { req.fhdr(host) -m found } !{ req.fhdr(x-forwarded-host) -m found }\n",
-                       fuse_listener_has_tls(listener) ? "https" : "http");
-    if (r->options->statics->upstream.certificate.len != 0) {
-        chassis_buf_append_str(out, "    http-request set-header " FUSE_PROXY_HEADER " 1\n");
-    }
-}
-
-/* txn.a = the client's address, where it is not the connection's or a report needs it. */
 static void write_arrival(struct render *r, const struct fuse_socket_listener *listener,
                           unsigned number)
 {
-    struct chassis_buf *out = &r->frontends;
     if (r->options->reports || listener->access_log != NULL) {
-        fuse_report_frontend(number, listener->access_log != NULL, out);
+        fuse_report_frontend(number, listener->access_log != NULL, &r->frontends);
     }
-    if (listener->access_log != NULL) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.a) src\n");
-    }
-    for (unsigned i = 0; i < listener->n_trusted; i++) {
-        chassis_buf_printf(out, "    acl balancer src %s/%u\n", listener->trusted[i].address,
-                           listener->trusted[i].bits);
-    }
-    if (listener->n_trusted != 0) {
-        chassis_buf_append_str(
-            out, "    http-request set-var(txn.a) req.hdr_ip(x-forwarded-for,-1) if balancer\n");
-    }
+    fuse_claims_write_client(listener, &r->frontends);
 }
 
 static void write_refusals(const struct fuse_socket_listener *listener, struct chassis_buf *out)
@@ -281,7 +244,7 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
     chassis_buf_append_str(&r->frontends, fuse_early_answer_rules);
     write_refusals(listener, &r->frontends);
     fuse_automatic_write_challenges(r->plan, r->options, &r->frontends);
-    write_forwarding(r, listener);
+    fuse_claims_write_headers(r->options->statics, listener, &r->frontends);
     r->number = number;
     r->listener = fuse_listener_selector(listener);
     r->plain = fuse_listener_plain_selector(listener);

@@ -118,7 +118,7 @@ class Door:
         finally:
             connection.close()
 
-    def explain(self, path, method="GET", headers=None, *more):
+    def explain(self, path, method="GET", headers=None, *more, host="a.test"):
         options = [word for name, value in (headers or {}).items() for word in ("-H", f"{name}: {value}")]
         return dctl(self.fuse.address, "routes", "explain", "-o", "json", "--timeout", "60s", *options,
-                    *more, method, f"http://a.test{path}").json()
+                    *more, method, f"http://{host}{path}").json()

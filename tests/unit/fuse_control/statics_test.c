@@ -128,6 +128,7 @@ static void what_is_wrong_is_named(void **state)
     refused("http://x:1?group=", NULL, "");
     refused("http://x:1?group=a,,b", NULL, "without a name");
     refused("http://x:1?trusted_proxies=lb.example", NULL, "'lb.example' is no IP address");
+    refused("http://x:1?trust_script_name=yes", NULL, "neither true nor false");
     refused("http://x:1?trusted_proxies=10.0.0.0/33", NULL, "no IP address or network");
     refused("https://x:1?secret=web2&secret=web", files, "no fuse.secrets.web2");
     refused("https://x:1", NULL, "without a secret");

@@ -101,7 +101,7 @@ static void addresses_and_bodies_are_guarded_only_where_a_route_asks(void **stat
 {
     const char *json =
         put("tls", TO_WEB ",'allowAddresses':['10.1.2.3/8','::1'],'maxBodyBytes':77");
-    assert_has(json, "'permissions':[{'any':true}],'principals':["
+    assert_has(json, "'permissions':[{'any':true}],'principals':[{'orIds':{'ids':["
                      "{'remoteIp':{'addressPrefix':'10.0.0.0','prefixLen':8}},"
                      "{'remoteIp':{'addressPrefix':'::1','prefixLen':128}}]");
     assert_has(json, "BufferPerRoute','buffer':{'maxRequestBytes':77}");

@@ -23,7 +23,7 @@ static void a_socket_serves_http_with_the_routes_of_its_name(void **state)
     assert_has(json, "'streamIdleTimeout':'0s'");
     assert_has(json, "'commonHttpProtocolOptions':{'idleTimeout':'60s'}");
     assert_has(world_json(FUSE_LISTENER, "listener/tls"), "'transportSocketConnectTimeout':'30s'");
-    assert_has(json, "'removeOnMatch':{'keyMatcher':{'safeRegex':{'regex':'x[-_]real[-_]ip'");
+    assert_has(json, "'removeOnMatch':{'keyMatcher':{'safeRegex':{'regex':'forwarded|x-real-ip'");
     assert_has(json, KEEPALIVE);
     assert_lacks(json, "transportSocket");
     assert_false(world_exists(FUSE_LISTENER, "listener/elsewhere")); /* another group's */
@@ -69,7 +69,8 @@ static void trusted_proxies_have_a_chain_that_keeps_their_headers(void **state)
     assert_non_null(chain);
     assert_has(chain, "'sourcePrefixRanges':[{'addressPrefix':'10.0.0.0','prefixLen':8}]");
     assert_has(chain, "'xffNumTrustedHops':2");
-    assert_has(chain, "'mutations':[{'append':{'header':{'key':'x-forwarded-host'");
+    assert_has(chain, "'regex':'script[-_]name'");
+    assert_null(strstr(chain, "forwarded|x-real-ip"));
     assert_has(chain, "[{'name':'plain','sdsConfig':" SOURCE "},{'name':'front',");
     assert_has(chain, "'requireClientCertificate':true");
 }

@@ -28,8 +28,9 @@ static void hosts_come_with_their_routes_in_order_of_precedence(void **state)
     world_route(7, .name = "shop", .host = "shop.example.com");
     world_route(6, .name = "any", .host = "*.example.com");
     const char *regex = strstr(world_json(FUSE_ROUTES, "listener/default"), "{\"match\"");
-    /* dots_test.c looks at the first route of each host. */
-    const char *dots = test_printf("%.*s", (int)(strstr(regex, "400}}") + 5 - regex), regex);
+    /* The first two routes of each host refuse invalid hosts and dot segments. */
+    const char *end = strstr(strstr(regex, "400}}") + 5, "400}}") + 5;
+    const char *dots = test_printf("%.*s", (int)(end - regex), regex);
 #define TO_ECHO(prefix, name)                                                                      \
     "{'match':{'prefix':'" prefix                                                                  \
     "','headers':[{'name':'upgrade','stringMatch':{'safeRegex':{'regex':'(?i)websocket'}}}]},'"    \

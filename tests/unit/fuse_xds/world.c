@@ -186,7 +186,7 @@ Envoy__Config__Route__V3__Route *world_route_of(const char *configuration, size_
     }
     Envoy__Config__Route__V3__RouteConfiguration *decoded = message;
     assert_true(h < decoded->n_virtual_hosts);
-    i += strncmp(configuration, "listener/", 9) == 0;
+    i += strncmp(configuration, "listener/", 9) == 0 ? 2 : 0; /* invalid hosts, and dots */
     for (size_t k = 0; k < decoded->virtual_hosts[h]->n_routes; k++) {
         Envoy__Config__Route__V3__Route *route = decoded->virtual_hosts[h]->routes[k];
         size_t n = route->match->n_headers;

@@ -316,6 +316,13 @@ static void advise_copied(const struct fuse_route *r, struct fuse_problems *prob
     for (unsigned i = 0; i < r->n_headers; i++) {
         advise_too_early(auth, "match", r->headers[i].name, problems);
     }
+    for (unsigned i = 0; i < auth->n_request_headers; i++) {
+        if (names(fuse_withheld_headers, FUSE_WITHHELD_HEADERS, auth->request_headers[i])) {
+            fuse_problem_warning(problems, "external_auth.request_headers", NULL,
+                                 "Envoy never sends '%s' to an authorization server",
+                                 auth->request_headers[i]);
+        }
+    }
     if (is_copied(auth, "set-cookie")) {
         fuse_problem_warning(problems, "external_auth.response_headers", NULL,
                              "'set-cookie' is copied into the request: the client does not get it");

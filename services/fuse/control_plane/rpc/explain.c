@@ -123,21 +123,6 @@ static void add_problems(ROUTING(ExplainResponse) * res, struct chassis_call *ca
     res->problems = fuse_message_problems(arena, problems, &res->n_problems);
 }
 
-/* The client's address, or the last one in X-Forwarded-For if the client is a trusted proxy. */
-static const char *client_of(struct chassis_call *call, const struct fuse_request *request,
-                             const struct fuse_arrival *arrival)
-{
-    const ROUTING(ExplainRequest) *req = chassis_call_request(call);
-    for (unsigned i = request->n_headers; arrival->trusted && i > 0; i--) {
-        if (strcmp(request->headers[i - 1].name, "x-forwarded-for") == 0) {
-            const char *value = request->headers[i - 1].value, *comma = strrchr(value, ',');
-            const char *last = comma != NULL ? comma + 1 + strspn(comma + 1, " ") : value;
-            return fuse_is_ip(last) ? last : req->client;
-        }
-    }
-    return req->client;
-}
-
 static void reply(struct chassis_call *call, const struct fuse_request *request,
                   const struct fuse_decision *decision, const struct fuse_arrival *arrival,
                   struct chassis_arena *arena)
@@ -160,7 +145,9 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
     res.virtual_host = (char *)(uintptr_t)decision->host;
     const struct fuse_route *route = decision->winner != NULL ? decision->winner->route : NULL;
     if (decision->refusal == NULL) {
-        const char *client = client_of(call, request, arrival);
+        const ROUTING(ExplainRequest) *req = chassis_call_request(call);
+        const char *client =
+            fuse_forwarding_find_client(request, arrival->trust, req->client, arena);
         add_effects(&res, fuse_effects_of(route, request, &arrival->entrance, client, arena),
                     arena);
     }
@@ -254,6 +241,10 @@ void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) *
         listener = chassis_arena_printf(arena, FUSE_NAMED_ONLY "%s", listener);
     }
     fuse_decide_explain(snapshot, listener, &request, arena, &decision);
+    if (!fuse_forwarding_is_valid_host(request.host)) {
+        decision = (struct fuse_decision){.host = decision.host,
+                                          .refusal = "the host is not a name with a port number"};
+    }
     if (fuse_may_read(call, decision.host[0] != '\0' ? decision.host : req->host)) {
         reply(call, &request, &decision, &arrival, arena);
     }

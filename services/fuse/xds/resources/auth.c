@@ -51,6 +51,19 @@ static CORE(RetryPolicy) *
     return policy;
 }
 
+/* A server that gets Upgrade may switch protocols itself, and Envoy then waits for it without a limit. */
+static MATCHER(ListStringMatcher) * list_withheld_headers(struct chassis_arena *arena)
+{
+    MATCHER(ListStringMatcher) *list = MATCHER_NEW(arena, list_string_matcher);
+    list->n_patterns = FUSE_WITHHELD_HEADERS;
+    list->patterns = chassis_arena_alloc(arena, FUSE_WITHHELD_HEADERS * sizeof(void *));
+    for (unsigned i = 0; i < FUSE_WITHHELD_HEADERS; i++) {
+        list->patterns[i] = fuse_filters_match_regex(
+            fuse_filters_spell_header(fuse_withheld_headers[i], arena), arena);
+    }
+    return list;
+}
+
 const ProtobufCMessage *fuse_auth_of_listener(struct chassis_arena *arena)
 {
     AUTHZ(ExtAuthz) *filter = AUTHZ_NEW(arena, ext_authz);
@@ -58,6 +71,7 @@ const ProtobufCMessage *fuse_auth_of_listener(struct chassis_arena *arena)
     filter->grpc_service = grpc_of(FUSE_CLOSED_CLUSTER, arena);
     filter->grpc_service->envoy_grpc->authority = fuse_message_text("closed");
     filter->transport_api_version = ENVOY__CONFIG__CORE__V3__API_VERSION__V3;
+    filter->disallowed_headers = list_withheld_headers(arena);
     filter->status_on_error = ENVOY_NEW(arena, type__v3__http_status);
     filter->status_on_error->code = ENVOY__TYPE__V3__STATUS_CODE__ServiceUnavailable;
     return &filter->base;

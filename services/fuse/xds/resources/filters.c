@@ -2,6 +2,7 @@
 #include "fuse/xds/resources/filters.h"
 
 #include "base/array.h"
+#include "base/view.h"
 #include "fuse/xds/resources/names.h"
 
 /* ---- paths ---- */
@@ -268,16 +269,29 @@ void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
 
 MUTATION *fuse_filters_remove_matching(const char *regex, struct chassis_arena *arena)
 {
-    MATCHER(StringMatcher) *key = MATCHER_NEW(arena, string_matcher);
-    key->match_pattern_case = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SAFE_REGEX;
-    key->safe_regex = MATCHER_NEW(arena, regex_matcher);
-    key->safe_regex->regex = fuse_message_text(regex);
     MUTATION *removal = MUTATION_NEW(arena);
     removal->action_case = MUTATION_ACTION(REMOVE_ON_MATCH);
     removal->remove_on_match =
         ENVOY_NEW(arena, config__common__mutation_rules__v3__header_mutation__remove_on_match);
-    removal->remove_on_match->key_matcher = key;
+    removal->remove_on_match->key_matcher = fuse_filters_match_regex(regex, arena);
     return removal;
+}
+
+MATCHER(StringMatcher) * fuse_filters_match_regex(const char *regex, struct chassis_arena *arena)
+{
+    MATCHER(StringMatcher) *matcher = MATCHER_NEW(arena, string_matcher);
+    matcher->match_pattern_case =
+        ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SAFE_REGEX;
+    matcher->safe_regex = MATCHER_NEW(arena, regex_matcher);
+    matcher->safe_regex->regex = fuse_message_text(regex);
+    return matcher;
+}
+
+const char *fuse_filters_spell_header(const char *name, struct chassis_arena *arena)
+{
+    struct chassis_buf regex = {0};
+    fuse_forwarding_append_spellings(name, &regex);
+    return (const char *)chassis_arena_take(arena, &regex).data;
 }
 
 /* Envoy limits the size of an expression. */
@@ -290,12 +304,5 @@ MUTATION *fuse_filters_remove_spellings(const char *name, struct chassis_arena *
         removal->remove = fuse_message_text(name);
         return removal;
     }
-    const char *regex = "";
-    for (char one[2] = ""; *name != '\0'; name++) {
-        one[0] = *name;
-        regex = chassis_arena_printf(arena, "%s%s", regex,
-                                     *name == '-' || *name == '_' ? "[-_]"
-                                                                  : fuse_match_quote(one, arena));
-    }
-    return fuse_filters_remove_matching(regex, arena);
+    return fuse_filters_remove_matching(fuse_filters_spell_header(name, arena), arena);
 }

@@ -9,6 +9,7 @@
 #include "envoy/config/common/mutation_rules/v3/mutation_rules.pb-c.h"
 #include "envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.pb-c.h"
 #include "fuse/control_plane/filters.h"
+#include "fuse/xds/resources/resources.h"
 #include "fuse/xds/resources/route_message.h"
 
 #define MUTATION            Envoy__Config__Common__MutationRules__V3__HeaderMutation
@@ -17,6 +18,9 @@
     ENVOY__CONFIG__COMMON__MUTATION_RULES__V3__HEADER_MUTATION__ACTION_##NAME
 
 /* filters.c */
+MATCHER(StringMatcher) * fuse_filters_match_regex(const char *regex, struct chassis_arena *arena);
+/* A regular expression for the spellings of a header's name (forwarding.h). */
+const char *fuse_filters_spell_header(const char *name, struct chassis_arena *arena);
 /* Removes the headers whose whole name matches. */
 MUTATION *fuse_filters_remove_matching(const char *regex, struct chassis_arena *arena);
 /* Removes a header, also with "_" for "-": CGI and its heirs read both alike. */
@@ -44,7 +48,8 @@ void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
  * ones, except the limit of bodies. */
 void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_arena *arena);
 void fuse_http_filters_of_host(ROUTE(VirtualHost) * to, struct chassis_arena *arena);
-void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route, bool tls,
+void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route,
+                                 const struct fuse_socket_listener *listener,
                                  struct chassis_arena *arena);
 /* A regular expression for the values of Origin that this entry of `cors` allows. */
 const char *fuse_http_filters_origin(const char *origin, struct chassis_arena *arena);
@@ -52,6 +57,7 @@ const char *fuse_http_filters_origin(const char *origin, struct chassis_arena *a
 /* guards.c: the configurations of the HTTP filters rbac and buffer */
 const ProtobufCMessage *fuse_allowed_of_listener(struct chassis_arena *arena);
 const ProtobufCMessage *fuse_allowed_of_route(const struct fuse_filters *filters,
+                                              const struct fuse_socket_listener *listener,
                                               struct chassis_arena *arena);
 const ProtobufCMessage *fuse_body_limit_of_listener(struct chassis_arena *arena);
 /* Of a route or a virtual host; 0 turns the filter off. */

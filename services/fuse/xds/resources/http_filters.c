@@ -278,12 +278,14 @@ static const ProtobufCMessage *compression_on(struct chassis_arena *arena)
     return &to->base;
 }
 
-void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route, bool tls,
+void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route,
+                                 const struct fuse_socket_listener *listener,
                                  struct chassis_arena *arena)
 {
+    bool tls = fuse_listener_has_tls(listener);
     const struct fuse_filters *f = route->filters;
     const ProtobufCMessage *configs[N_FILTERS] = {
-        f->n_allowed != 0 ? fuse_allowed_of_route(f, arena) : NULL,
+        f->n_allowed != 0 ? fuse_allowed_of_route(f, listener, arena) : NULL,
         f->cors.n_origins != 0 ? cors_of(&f->cors, arena) : NULL,
         f->rate_limit.requests != 0 ? rate_limit_of(&f->rate_limit, arena) : NULL,
         f->body_bytes_max != 0 ? fuse_body_limit_of(f->body_bytes_max, arena) : NULL,

@@ -120,13 +120,13 @@ static MUTATION *addition_of(CORE(HeaderValueOption) * header, struct chassis_ar
     return addition;
 }
 
-static size_t remove_claims(MUTATION **list, struct chassis_arena *arena)
+static size_t remove_claims(enum fuse_trust trust, MUTATION **list, struct chassis_arena *arena)
 {
-    size_t n = 0;
-    for (unsigned i = 0; i < FUSE_FORWARDING_HEADERS; i++) {
-        list[n++] = fuse_filters_remove_spellings(fuse_forwarding_headers[i], arena);
+    const char *patterns[FUSE_DROPPED_MAX];
+    unsigned n = fuse_forwarding_list_dropped(trust, patterns);
+    for (unsigned i = 0; i < n; i++) {
+        list[i] = fuse_filters_remove_matching(patterns[i], arena);
     }
-    list[n++] = fuse_filters_remove_matching("x_forwarded[-_]for|x-forwarded_for", arena);
     return n;
 }
 
@@ -134,13 +134,10 @@ static size_t remove_claims(MUTATION **list, struct chassis_arena *arena)
  * In X-Forwarded-For it would name a client on loopback by the machine's address, so we append the
  * client ourselves. That comes before Envoy counts the hops. */
 static void forward(HTTP(HttpConnectionManager) * http, const struct fuse_statics *statics,
-                    bool trusted, struct chassis_arena *arena)
+                    enum fuse_trust trust, struct chassis_arena *arena)
 {
-    MUTATION **list = chassis_arena_alloc(arena, (FUSE_FORWARDING_HEADERS + 4) * sizeof(void *));
-    size_t n = 0;
-    if (!trusted) {
-        n = remove_claims(list, arena);
-    }
+    MUTATION **list = chassis_arena_alloc(arena, (FUSE_DROPPED_MAX + 3) * sizeof(void *));
+    size_t n = remove_claims(trust, list, arena);
     list[n++] = addition_of(
         fuse_message_header(arena, "x-forwarded-host", "%REQ(:authority)%", false), arena);
     CORE(HeaderValueOption) *client = fuse_message_header(
@@ -162,7 +159,7 @@ static void forward(HTTP(HttpConnectionManager) * http, const struct fuse_static
     http->n_early_header_mutation_extensions = 1;
     http->early_header_mutation_extensions = fuse_message_list(arena, extension);
     http->skip_xff_append = true;
-    http->xff_num_trusted_hops = trusted ? 2 : 0;
+    http->xff_num_trusted_hops = trust != FUSE_TRUST_NOTHING ? 2 : 0;
 }
 
 /* The members of HAProxy's access log that Envoy has too. The query string may hold a secret. */
@@ -257,7 +254,7 @@ static LISTENER(FilterChain) * chain_of(const char *routes, const struct fuse_st
 {
     HTTP(HttpConnectionManager) *http = http_of(routes, arena);
     serve_strangers(http, listener->name, arena);
-    forward(http, statics, trusted, arena);
+    forward(http, statics, trusted ? fuse_listener_trust(listener) : FUSE_TRUST_NOTHING, arena);
     fuse_http_filters_add(http, arena);
     if (listener->access_log != NULL) {
         log_requests(http, listener->access_log, arena);

@@ -342,17 +342,20 @@ ROUTE(RouteMatch) * fuse_match_build(const struct fuse_route *route, enum fuse_a
     return match;
 }
 
-void fuse_match_narrow(ROUTE(RouteMatch) * match, const char *header, const char *regex,
-                       struct chassis_arena *arena)
+ROUTE(HeaderMatcher) * fuse_match_header(const char *header, MATCHER(StringMatcher) * value,
+                                         struct chassis_arena *arena)
 {
     ROUTE(HeaderMatcher) *matcher = ROUTE_NEW(arena, header_matcher);
     matcher->name = fuse_message_text(header);
     matcher->header_match_specifier_case =
         ENVOY__CONFIG__ROUTE__V3__HEADER_MATCHER__HEADER_MATCH_SPECIFIER_STRING_MATCH;
-    matcher->string_match = MATCHER_NEW(arena, string_matcher);
-    matcher->string_match->match_pattern_case =
-        ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SAFE_REGEX;
-    matcher->string_match->safe_regex = regex_of(regex, arena);
+    matcher->string_match = value;
+    return matcher;
+}
+
+void fuse_match_add_header(ROUTE(RouteMatch) * match, ROUTE(HeaderMatcher) * matcher,
+                           struct chassis_arena *arena)
+{
     ROUTE(HeaderMatcher) **headers =
         chassis_arena_alloc(arena, (match->n_headers + 1) * sizeof(void *));
     for (size_t i = 0; i < match->n_headers; i++) {
@@ -360,6 +363,15 @@ void fuse_match_narrow(ROUTE(RouteMatch) * match, const char *header, const char
     }
     headers[match->n_headers++] = matcher;
     match->headers = headers;
+}
+
+void fuse_match_narrow(ROUTE(RouteMatch) * match, const char *header, const char *regex,
+                       struct chassis_arena *arena)
+{
+    MATCHER(StringMatcher) *value = MATCHER_NEW(arena, string_matcher);
+    value->match_pattern_case = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SAFE_REGEX;
+    value->safe_regex = regex_of(regex, arena);
+    fuse_match_add_header(match, fuse_match_header(header, value, arena), arena);
 }
 
 void fuse_match_exclude(ROUTE(RouteMatch) * match, const char *header, const char *regex,

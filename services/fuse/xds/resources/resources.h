@@ -33,6 +33,7 @@ struct fuse_socket_listener {
     unsigned n_secrets;
     const struct ip_network *trusted; /* proxies whose forwarding headers pass */
     unsigned n_trusted;
+    bool trusts_script_name; /* their SCRIPT_NAME passes too */
     const char *const *groups;
     unsigned n_groups;         /* 0 = all */
     const char *access_log;    /* a path, or "-"; NULL = none */
@@ -43,6 +44,11 @@ struct fuse_socket_listener {
     /* It is closed only for lack of files, or names none: HAProxy gets it with automatic certificates. */
     bool only_automatic;
 };
+/* The listener's trust in its trusted proxies. */
+static inline enum fuse_trust fuse_listener_trust(const struct fuse_socket_listener *listener)
+{
+    return listener->trusts_script_name ? FUSE_TRUST_SCRIPT_NAME : FUSE_TRUST_FORWARDING;
+}
 struct fuse_secret_files { /* contents, as PEM; all empty while the files cannot be used */
     const char *name;
     struct chassis_view certificate, key, ca; /* ca empty = none: clients show no certificate */

@@ -23,6 +23,11 @@ ROUTE(RouteMatch) * fuse_match_build(const struct fuse_route *route, enum fuse_a
                                      unsigned piece, struct chassis_arena *arena);
 /* A regular expression for exactly this text. */
 const char *fuse_match_quote(const char *text, struct chassis_arena *arena);
+ROUTE(HeaderMatcher) * fuse_match_header(const char *header, MATCHER(StringMatcher) * value,
+                                         struct chassis_arena *arena);
+/* Adds a condition. A copy of the match keeps its own list. */
+void fuse_match_add_header(ROUTE(RouteMatch) * match, ROUTE(HeaderMatcher) * matcher,
+                           struct chassis_arena *arena);
 /* Narrows a match for Envoy: the whole value of this header must match the expression too. */
 void fuse_match_narrow(ROUTE(RouteMatch) * match, const char *header, const char *regex,
                        struct chassis_arena *arena);

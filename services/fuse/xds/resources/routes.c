@@ -21,9 +21,10 @@ enum {
 
 struct building {
     const struct fuse_resource_source *source;
-    const char *listener; /* NULL: for proxyless clients */
-    const char *plain;    /* see fuse_listener_plain_selector */
-    bool plain_only;      /* the present routes are not for requests that were HTTPS */
+    const struct fuse_socket_listener *socket; /* NULL: for proxyless clients */
+    const char *listener;                      /* likewise */
+    const char *plain;                         /* see fuse_listener_plain_selector */
+    bool plain_only; /* the present routes are not for requests that were HTTPS */
     struct fuse_entrance entrance;
     enum fuse_audience audience;
     bool has_any_host;
@@ -73,6 +74,18 @@ static void refuse_dots(struct building *b)
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     append_refusal(b, match_of_paths("\\C*" FUSE_DOTS_BEFORE DOTS_TO_THE_END, &arena));
+    chassis_arena_fini(&arena);
+}
+
+static void refuse_invalid_host(struct building *b)
+{
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    ROUTE(RouteMatch) match = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__INIT;
+    match.path_specifier_case = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_PREFIX;
+    match.prefix = fuse_message_text("");
+    fuse_match_exclude(&match, ":authority", FUSE_VALID_HOST, &arena);
+    append_refusal(b, &match);
     chassis_arena_fini(&arena);
 }
 
@@ -132,7 +145,7 @@ static void append_variant(struct building *b, struct variant v, struct chassis_
     }
     if (b->audience == FUSE_FOR_ENVOY && f != &fuse_no_filters) {
         fuse_filters_headers(route, f, v.of_target, arena);
-        fuse_http_filters_configure(route, v.route, b->entrance.tls, arena);
+        fuse_http_filters_configure(route, v.route, b->socket, arena);
     }
     bool forwards = v.kind != CLOSED && f->redirect.status == 0 && f->respond.status == 0;
     if (b->audience == FUSE_FOR_ENVOY && forwards && !v.side_effects &&
@@ -387,6 +400,7 @@ static bool append_host(const char *host, void *data)
 {
     struct building *b = data;
     begin_host(b, host, host);
+    refuse_invalid_host(b);
     refuse_dots(b);
     if (b->plain != NULL) {
         b->plain_only = true;
@@ -427,6 +441,7 @@ bool fuse_routes_build(const struct fuse_resource_source *source, const char *na
     head.name = fuse_message_text(name);
     chassis_encode(&head, out);
     if (listener != NULL) {
+        b.socket = listener;
         b.listener = fuse_listener_selector(listener);
         b.plain = fuse_listener_plain_selector(listener);
         b.entrance = fuse_listener_entrance(listener);
