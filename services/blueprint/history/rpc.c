@@ -247,10 +247,19 @@ struct chassis_service bp_history_service(struct replica *replica)
     static const struct history_handlers handlers = {
         .changes = rpc_changes, .versions = rpc_versions, .kinds = rpc_kinds};
     static const struct chassis_method_options options[] = {
-        {.method = "*",
-         .access = CHASSIS_ACCESS_PUBLIC,
+        {.method = "Changes",
+         .is_public = true,
          .idempotent = true,
          .state_bytes = sizeof(struct page)},
+        {.method = "Versions",
+         .is_public = true,
+         .idempotent = true,
+         .state_bytes = sizeof(struct page)},
+        {.method = "Kinds",
+         .is_public = true,
+         .idempotent = true,
+         .state_bytes = sizeof(struct page)},
+        {.method = "*", .access = CHASSIS_ACCESS_OPERATOR},
         {0},
     };
     struct chassis_service service = history_service(&handlers, replica);

@@ -301,11 +301,12 @@ static void consume(struct chassis_call *call,
 
 static const struct actors_consumer_handlers handlers = {.consume = consume};
 static const struct chassis_method_options options[] = {
-    {.method = "*",
+    {.method = "Consume",
      .access = CHASSIS_ACCESS_SERVICE,
      .runs_on = CHASSIS_ON_LOOP,
      .state_bytes = sizeof(struct consumer),
      .prepare = prepare},
+    {.method = "*", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = NULL},
 };
 

@@ -131,10 +131,12 @@ struct chassis_service cat_device_service(struct cat_device_port *port)
 {
     static const struct device_handlers handlers = {.exchange = exchange};
     static const struct chassis_method_options options[] = {
-        {.method = "*",
+        {.method = "Exchange",
+         .is_public = true,
          .runs_on = CHASSIS_ON_LOOP,
          .state_bytes = sizeof(struct exchanging),
          .request_bytes_max = CAT_EXCHANGE_BYTES_MAX},
+        {.method = "*", .access = CHASSIS_ACCESS_OPERATOR},
         {0}};
     struct chassis_service service = device_service(&handlers, port);
     service.options = options;

@@ -447,6 +447,7 @@ static const struct chassis_method_options options[] = {
      .runs_on = CHASSIS_ON_QUEUE,
      .state_bytes = sizeof(struct producer),
      .encoded = true},
+    {.method = "*", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = NULL},
 };
 

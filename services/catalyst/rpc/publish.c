@@ -183,7 +183,7 @@ struct chassis_service cat_event_service(struct cat_service *data)
          .access = CHASSIS_ACCESS_SERVICE,
          .runs_on = CHASSIS_ON_QUEUE,
          .encoded = true},
-        {.method = "*", .access = CHASSIS_ACCESS_SERVICE},
+        {.method = "*", .access = CHASSIS_ACCESS_OPERATOR},
     };
     options[2] = cat_publish_stream_options;
     options[3] = cat_subscribe_options;

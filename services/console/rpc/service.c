@@ -165,8 +165,16 @@ struct chassis_service console_rpc_service(struct console *console)
         .sign_in = sign_in,
         .sign_out = sign_out,
     };
+    /* A public method identifies its caller itself, since a session is no credential of the chassis. */
     static const struct chassis_method_options options[] = {
-        {.method = "*", .access = CHASSIS_ACCESS_PUBLIC, .rare = true, .request_bytes_max = 4096},
+        {.method = "Overview", .is_public = true, .rare = true, .request_bytes_max = 4096},
+        {.method = "Trace", .is_public = true, .rare = true, .request_bytes_max = 4096},
+        {.method = "Traces", .is_public = true, .rare = true, .request_bytes_max = 4096},
+        {.method = "Whoami", .is_public = true, .rare = true, .request_bytes_max = 4096},
+        {.method = "Invite", .is_public = true, .rare = true, .request_bytes_max = 4096},
+        {.method = "SignIn", .is_public = true, .rare = true, .request_bytes_max = 4096},
+        {.method = "SignOut", .is_public = true, .rare = true, .request_bytes_max = 4096},
+        {.method = "*", .access = CHASSIS_ACCESS_OPERATOR},
         {0},
     };
     struct chassis_service service = console_service(&handlers, console);

@@ -38,10 +38,13 @@ struct chassis_service draco_agent_service(struct replica *replica)
         .revoke_token = draco_tokens_revoke,
     };
     static const struct chassis_method_options options[] = {
-        {"Take", .runs_on = CHASSIS_ON_LOOP},
-        {"Beat", .runs_on = CHASSIS_ON_LOOP, .never_shed = true},
-        {"List", .runs_on = CHASSIS_ON_LOOP, .rare = true},
-        {"*", .rare = true},
+        {"Take", .is_public = true, .runs_on = CHASSIS_ON_LOOP},
+        {"Beat", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .never_shed = true},
+        {"List", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"CreateToken", .is_public = true, .rare = true},
+        {"ListTokens", .is_public = true, .rare = true},
+        {"RevokeToken", .is_public = true, .rare = true},
+        {"*", .access = CHASSIS_ACCESS_OPERATOR},
         {0},
     };
     struct chassis_service service = extensions_agent_service_service(&handlers, replica);

@@ -42,9 +42,21 @@ struct chassis_service draco_execution_service(struct replica *replica)
         .change_many = on_change_many,
     };
     static const struct chassis_method_options options[] = {
-        {"Create", .runs_on = CHASSIS_ON_QUEUE},
-        {"Report", .runs_on = CHASSIS_ON_QUEUE},
-        {"*", .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Create", .is_public = true, .runs_on = CHASSIS_ON_QUEUE},
+        {"Report", .is_public = true, .runs_on = CHASSIS_ON_QUEUE},
+        {"Continue", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Get", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Cancel", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Retry", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"List", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Watch", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Count", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Delete", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Promote", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Inspect", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"GetLog", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"ChangeMany", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"*", .access = CHASSIS_ACCESS_OPERATOR},
         {0},
     };
     struct chassis_service service = extensions_execution_service_service(&handlers, replica);

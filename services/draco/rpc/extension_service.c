@@ -141,7 +141,13 @@ struct chassis_service draco_extension_service(struct replica *replica)
     static const struct extensions_extension_service_handlers handlers = {publish, get, search,
                                                                           deactivate};
     static const struct chassis_method_options options[] = {
-        {"*", .rare = true, .state_bytes = sizeof(struct state)}, {0}};
+        {"Publish", .is_public = true, .rare = true, .state_bytes = sizeof(struct state)},
+        {"Get", .is_public = true, .rare = true, .state_bytes = sizeof(struct state)},
+        {"Search", .is_public = true, .rare = true, .state_bytes = sizeof(struct state)},
+        {"Remove", .is_public = true, .rare = true, .state_bytes = sizeof(struct state)},
+        {"*", .access = CHASSIS_ACCESS_OPERATOR},
+        {0},
+    };
     struct chassis_service service = extensions_extension_service_service(&handlers, replica);
     service.options = options;
     return service;

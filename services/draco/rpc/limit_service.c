@@ -294,7 +294,11 @@ struct chassis_service draco_limit_service(struct replica *replica)
     static const struct extensions_limit_service_handlers handlers = {.set = on_set,
                                                                       .list = on_list};
     static const struct chassis_method_options options[] = {
-        {"*", .runs_on = CHASSIS_ON_LOOP, .rare = true}, {0}};
+        {"Set", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"List", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"*", .access = CHASSIS_ACCESS_OPERATOR},
+        {0},
+    };
     struct chassis_service service = extensions_limit_service_service(&handlers, replica);
     service.options = options;
     return service;

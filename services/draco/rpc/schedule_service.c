@@ -291,7 +291,17 @@ struct chassis_service draco_schedule_service(struct replica *replica)
         .delete = on_delete,
     };
     static const struct chassis_method_options options[] = {
-        {"*", .runs_on = CHASSIS_ON_LOOP, .rare = true}, {0}};
+        {"Create", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Put", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Get", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"List", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Pause", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Resume", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Trigger", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"Delete", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {"*", .access = CHASSIS_ACCESS_OPERATOR},
+        {0},
+    };
     struct chassis_service service = extensions_schedule_service_service(&handlers, replica);
     service.options = options;
     return service;

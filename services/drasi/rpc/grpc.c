@@ -204,7 +204,7 @@ static void push_end(struct chassis_call *call)
 
 #define REQUEST(name)                                                                              \
     .runs_on = CHASSIS_ON_LOOP, .state_bytes = sizeof(struct drs_request),                         \
-    .prepare = prepare_##name, .rare = true
+    .prepare = prepare_##name, .rare = true, .is_public = true
 
 void drs_grpc_setup(struct chassis *c, struct replica *replica)
 {
@@ -218,22 +218,30 @@ void drs_grpc_setup(struct chassis *c, struct replica *replica)
         .read = start_read, .watch = start_watch, .explain = start_explain, .try = start_try};
     static const struct queries_push_service_handlers pushes = {
         {push_open, push_message, push_end}};
-    static const struct chassis_method_options resource_options[] = {{"Apply", REQUEST(apply)},
-                                                                     {"Get", REQUEST(get)},
-                                                                     {"List", REQUEST(list)},
-                                                                     {"Delete", REQUEST(delete)},
-                                                                     {"Wait", REQUEST(wait)},
-                                                                     {"Load", REQUEST(load)},
-                                                                     {0}};
-    static const struct chassis_method_options result_options[] = {{"Read", REQUEST(read)},
-                                                                   {"Watch", REQUEST(watch)},
-                                                                   {"Explain", REQUEST(explain)},
-                                                                   {"Try", REQUEST(try)},
-                                                                   {0}};
+    static const struct chassis_method_options resource_options[] = {
+        {"Apply", REQUEST(apply)},
+        {"Get", REQUEST(get)},
+        {"List", REQUEST(list)},
+        {"Delete", REQUEST(delete)},
+        {"Wait", REQUEST(wait)},
+        {"Load", REQUEST(load)},
+        {"*", .access = CHASSIS_ACCESS_OPERATOR},
+        {0},
+    };
+    static const struct chassis_method_options result_options[] = {
+        {"Read", REQUEST(read)},
+        {"Watch", REQUEST(watch)},
+        {"Explain", REQUEST(explain)},
+        {"Try", REQUEST(try)},
+        {"*", .access = CHASSIS_ACCESS_OPERATOR},
+        {0},
+    };
     static const struct chassis_method_options push_options[] = {
         {"Push", .runs_on = CHASSIS_ON_LOOP, .state_bytes = sizeof(struct drs_push_stream),
-         .read_ahead = DRS_PUSH_READ_AHEAD, .encoded = true},
-        {0}};
+         .read_ahead = DRS_PUSH_READ_AHEAD, .encoded = true, .is_public = true},
+        {"*", .access = CHASSIS_ACCESS_OPERATOR},
+        {0},
+    };
     const struct chassis_service services[] = {
         {&queries_resource_service_service_type, &resources, resource_options, replica},
         {&queries_result_service_service_type, &results, result_options, replica},

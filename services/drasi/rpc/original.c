@@ -178,10 +178,12 @@ void drs_original_setup(struct chassis *c, struct replica *replica)
         .health_check = health_check,
     };
     static const struct chassis_method_options options[] = {
-        {"SubmitEvent", .state_bytes = sizeof(bool)},
-        {"StreamEvents", .runs_on = CHASSIS_ON_LOOP, .state_bytes = sizeof(struct drs_push_stream),
-         .read_ahead = DRS_PUSH_READ_AHEAD},
-        {"*", .rare = true},
+        {"SubmitEvent", .is_public = true, .state_bytes = sizeof(bool)},
+        {"StreamEvents", .is_public = true, .runs_on = CHASSIS_ON_LOOP,
+         .state_bytes = sizeof(struct drs_push_stream), .read_ahead = DRS_PUSH_READ_AHEAD},
+        {"RequestBootstrap", .is_public = true, .rare = true},
+        {"HealthCheck", .is_public = true, .rare = true},
+        {"*", .access = CHASSIS_ACCESS_OPERATOR},
         {0},
     };
     chassis_with_rpc_handler(c, (struct chassis_service){&drasi_source_service_service_type,
