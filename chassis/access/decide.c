@@ -192,6 +192,23 @@ enum access_builtin access_builtin_of(const struct access_rules *rules,
     return greatest;
 }
 
+bool access_allows_some_token(const struct access_rules *rules, const struct access_need *need)
+{
+    for (size_t i = 0; i < rules->n_bindings; i++) {
+        const struct chassis_view name = rules->bindings[i].caller;
+        if ((STARTS(name, "token:") || STARTS(name, "user:") || STARTS(name, "group:")) &&
+            access_allows(rules, &(struct access_caller){&name, 1, true}, need)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool access_is_certified(struct chassis_view registered_as)
+{
+    return STARTS(registered_as, "cert:") || chassis_view_is(registered_as, ACCESS_CERTIFIED_PEER);
+}
+
 uint64_t access_fingerprint(const struct access_rules *rules, const struct access_caller *caller,
                             enum access_right right)
 {
@@ -299,8 +316,10 @@ void access_explain(const struct access_rules *rules, const struct access_caller
     struct walk w = {.rules = rules, .caller = caller, .right = need->right};
     size_t n = 0;
     while ((b = next_binding(&w)) != NULL) {
-        chassis_buf_printf(out, "%s%.*s", n++ == 0 ? "none of its roles (" : ", ",
-                           CHASSIS_VIEW_ARG(b->role));
+        if (!chassis_view_is(b->role, ACCESS_STRICT_ROLE)) {
+            chassis_buf_printf(out, "%s%.*s", n++ == 0 ? "none of its roles (" : ", ",
+                               CHASSIS_VIEW_ARG(b->role));
+        }
     }
     chassis_buf_append_str(out, n != 0 ? ") has " : "it has no role, and so not ");
     describe(need, out);

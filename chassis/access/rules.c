@@ -87,6 +87,8 @@ static void link_bindings(struct access_rules *r)
         b->n = access_first(r->permissions, r->n_permissions, size, past_role, b->role) - b->first;
         b->builtin = access_builtin_named(b->role);
         r->has_builtins = r->has_builtins || b->builtin != ACCESS_NO_BUILTIN;
+        r->is_strict = r->is_strict || (chassis_view_is(b->role, ACCESS_STRICT_ROLE) &&
+                                        chassis_view_is(b->caller, ACCESS_ANYONE));
     }
     qsort(r->tokens, r->n_tokens, sizeof *r->tokens, by_hash);
 }

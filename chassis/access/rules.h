@@ -15,8 +15,13 @@
 #define ACCESS_TOKEN_PREFIX "draft_"
 #define ACCESS_ANYONE       "anyone"
 /* The platform's services register this key, since they enforce the rules. Blueprint sets its value
- * to the caller that has registered. */
-#define ACCESS_METADATA "draft.access"
+ * to the caller that has registered: its name, "operator", or ACCESS_CERTIFIED_PEER. */
+#define ACCESS_METADATA       "draft.access"
+#define ACCESS_CERTIFIED_PEER "peer"
+/* The rules are strict while this role is bound to anyone. They then also guard Drasi's own data, the
+ * streams that devices reach, and the records of machines. The mark is a binding, so that nodes of
+ * releases that do not know it keep it through their changes. */
+#define ACCESS_STRICT_ROLE "draft.strict"
 /* Before the name of a deployed service: its caller, and the role that its deployments write. */
 #define ACCESS_DEPLOYED_CALLER "cert:app-"
 #define ACCESS_DEPLOYED_ROLE   "draft.app."
@@ -80,6 +85,7 @@ struct access_rules {
     size_t n_permissions, n_bindings, n_tokens, n_change_streams;
     struct chassis_view issuer;
     bool has_builtins; /* some binding is of a built-in role */
+    bool is_strict;
     struct chassis_arena arena;
 };
 
@@ -134,6 +140,10 @@ bool access_suggest_line(struct chassis_view caller, const struct access_need *n
                          struct chassis_buf *out);
 enum access_builtin access_builtin_of(const struct access_rules *rules,
                                       const struct access_caller *caller);
+/* Whether the rules allow it to some caller that a token proves: a token of Blueprint, or a user. */
+bool access_allows_some_token(const struct access_rules *rules, const struct access_need *need);
+/* Whether a process with this value of ACCESS_METADATA has its rights by its certificate. */
+bool access_is_certified(struct chassis_view registered_as);
 /* Changes whenever the caller's permissions with this right change. 0: it has none. */
 uint64_t access_fingerprint(const struct access_rules *rules, const struct access_caller *caller,
                             enum access_right right);

@@ -5,9 +5,11 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "base/view.h"
 #include "base/wire.h"
 #include "rpc/access/access.h"
 #include "rpc/deliver.h"
+#include "rpc/transport.h"
 #include "rpc/access/guard_impl.h"
 
 enum { SEEN_S = 10 }; /* the same denial is reported again after so long */
@@ -60,6 +62,18 @@ const char *access_guard_issuer(const struct chassis_server *server)
 enum access_mode access_guard_mode(const struct chassis_server *server)
 {
     return guard_mode(server);
+}
+
+bool access_guard_is_strict(struct chassis_server *server)
+{
+    struct rpc_guard *g = server->guard;
+    if (guard_mode(server) == ACCESS_OFF) {
+        return false;
+    }
+    pthread_mutex_lock(&g->lock);
+    bool is_strict = g->rules == NULL || g->rules->is_strict;
+    pthread_mutex_unlock(&g->lock);
+    return is_strict;
 }
 
 void access_guard_change_streams(struct chassis_server *server, struct chassis_buf *out)
@@ -420,6 +434,30 @@ bool access_is_granted(struct chassis_call *call, const struct access_need *need
     }
     const struct access_rules *rules = call->server->guard->rules;
     return unlock(call, rules != NULL && access_allows(rules, &call->guard->caller, need));
+}
+
+/* The certificate of the connection counts here, even if a header says that it is a proxy's. */
+static bool is_other_deployed_service(struct chassis_call *call, struct chassis_view service)
+{
+    const char *prefix = &ACCESS_DEPLOYED_CALLER[strlen("cert:")];
+    struct chassis_transport_peer from = {0};
+    call->ops->peer(call, &from);
+    return from.name != NULL && strncmp(from.name, prefix, strlen(prefix)) == 0 &&
+           !chassis_view_is(service, from.name + strlen(prefix));
+}
+
+bool access_is_holder(struct chassis_call *call, struct chassis_view service)
+{
+    const struct access_need need = {ACCESS_REGISTER_SERVICES, .name = service};
+    if (access_passes(call, &need)) {
+        return true;
+    }
+    if (is_other_deployed_service(call, service) || lock(call, NULL) == NULL) {
+        return false;
+    }
+    /* A process that has registered by a token sends only its process token afterwards. */
+    const struct access_rules *rules = call->server->guard->rules;
+    return unlock(call, rules != NULL && access_allows_some_token(rules, &need));
 }
 
 bool access_require(struct chassis_call *call, enum access_right right, struct chassis_view name)

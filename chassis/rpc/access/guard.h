@@ -49,6 +49,10 @@ bool access_passes(struct chassis_call *call, const struct access_need *need);
  * the rules are off. */
 bool access_is_granted(struct chassis_call *call, const struct access_need *need);
 
+/* For a call with the token of a process of `service`: whether it comes from that service, as far as
+ * the rules can tell. Every service that the process has called has its token too. */
+bool access_is_holder(struct chassis_call *call, struct chassis_view service);
+
 /* ACCESS_OPERATOR also for callers of class operator or peer. Bindings count unless the rules are off.
  * The guard does not end a stream that has asked when the role goes: it must ask again. */
 enum access_builtin access_builtin_role(struct chassis_call *call);
@@ -74,6 +78,8 @@ const char *access_guard_issuer(const struct chassis_server *server); /* NULL: n
 /* Takes the rules. NULL: they are on but not known, so only operators are served. */
 void access_guard_set_rules(struct chassis_server *server, struct access_rules *rules);
 enum access_mode access_guard_mode(const struct chassis_server *server);
+/* See ACCESS_STRICT_ROLE. Also true in a dry run of strict rules, and while the rules are not known. */
+bool access_guard_is_strict(struct chassis_server *server);
 /* For what knows no callers, as DNS. */
 bool access_guard_shows_anyone(struct chassis_server *server, const struct access_need *need);
 /* The names of Blueprint's change streams, each followed by a NUL. */

@@ -63,6 +63,7 @@ static bool is_managed(struct chassis_view role)
 {
     return chassis_view_is(role, "draft.clients") || chassis_view_is(role, "draft.discovery") ||
            chassis_view_is(role, ACCESS_UNISOLATED_ROLE) ||
+           chassis_view_is(role, ACCESS_STRICT_ROLE) ||
            chassis_view_starts_with(role, chassis_view_str(ACCESS_DEPLOYED_ROLE)) ||
            chassis_view_starts_with(role, chassis_view_str(ACCESS_ENVIRONMENT_ROLE));
 }
@@ -128,7 +129,7 @@ size_t bp_access_advice(const struct access_rules *rules, const struct bp_denial
     struct chassis_view service =
         chassis_view_str(chassis_arena_printf(arena, "service:%.*s", CHASSIS_VIEW_ARG(d->pattern)));
     if (d->right == ACCESS_REGISTER_SERVICES && !holders_of(rules, role, service).own &&
-        !chassis_view_is(d->caller, ACCESS_ANYONE)) {
+        !chassis_view_is(d->caller, ACCESS_ANYONE) && !access_is_certified(d->caller)) {
         ret_commands[n++] =
             chassis_arena_printf(arena, "dctl access bind %s %s", name, quoted(arena, service));
     }

@@ -48,6 +48,8 @@ static const struct {
 struct survey {
     const struct access_rules *rules;
     struct access_rules *add;
+    /* The bindings of roles to the `service:` names of processes with and without a certificate. */
+    struct access_rules certified, uncertified;
     struct chassis_arena *arena;
     struct chassis_error *err;
 };
@@ -73,11 +75,22 @@ static bool is_bound(const struct access_rules *rules, const struct access_bindi
     return false;
 }
 
-static void add_binding(struct survey *s, const char *role, const char *caller)
+static void insert_binding(struct access_rules *set, struct access_binding b)
 {
-    const struct access_binding b = {chassis_view_str(role), .caller = chassis_view_str(caller)};
-    if (!is_bound(s->rules, &b) && !is_bound(s->add, &b) && s->add->n_bindings < ADDED_MAX) {
-        s->add->bindings[s->add->n_bindings++] = b;
+    if (!is_bound(set, &b) && set->n_bindings < ADDED_MAX) {
+        set->bindings[set->n_bindings++] = b;
+    }
+}
+
+static struct access_binding make_binding(const char *role, const char *caller)
+{
+    return (struct access_binding){chassis_view_str(role), .caller = chassis_view_str(caller)};
+}
+
+static void add_binding(struct survey *s, struct access_binding b)
+{
+    if (!is_bound(s->rules, &b)) {
+        insert_binding(s->add, b);
     }
 }
 
@@ -125,31 +138,59 @@ static int each_process(const struct bp_sd_process *p, void *data)
         chassis_arena_printf(s->arena, "draft.%.*s", CHASSIS_VIEW_ARG(p->details.group));
     const char *name = chassis_arena_text(s->arena, p->name);
     if (!nameless && access_check_caller(caller, NULL) == 0) {
-        add_binding(s, role, chassis_arena_text(s->arena, caller));
+        add_binding(s, make_binding(role, chassis_arena_text(s->arena, caller)));
     }
     if (!chassis_view_eq(p->name, p->details.group)) {
         add_permission(s, role, ACCESS_REGISTER_SERVICES, name);
-        add_binding(s, role, chassis_arena_printf(s->arena, "service:%s", name));
     }
+    insert_binding(access_is_certified(caller) ? &s->certified : &s->uncertified,
+                   make_binding(role, chassis_arena_printf(s->arena, "service:%s", name)));
     return 0;
+}
+
+/* A process sends its token to every service that it calls, and with it the roles of its `service:`
+ * name. So that name gets a role only while some process has no certificate to take its place. */
+static void settle_service_names(struct survey *s, struct access_rules *remove)
+{
+    for (size_t i = 0; i < s->uncertified.n_bindings; i++) {
+        add_binding(s, s->uncertified.bindings[i]);
+    }
+    for (size_t i = 0; i < s->certified.n_bindings; i++) {
+        const struct access_binding *b = &s->certified.bindings[i];
+        if (is_bound(s->rules, b) && !is_bound(&s->uncertified, b)) {
+            insert_binding(remove, *b);
+        }
+    }
+}
+
+static struct access_binding *allocate_bindings(struct chassis_arena *arena)
+{
+    return chassis_arena_alloc(arena, ADDED_MAX * sizeof(struct access_binding));
 }
 
 int bp_access_platform_roles(struct chassis_txn *txn, const struct access_rules *rules,
                              struct chassis_arena *arena, struct access_rules *add,
-                             struct chassis_error *err)
+                             struct access_rules *remove, struct chassis_error *err)
 {
-    struct survey s = {rules, add, arena, err};
+    struct survey s = {.rules = rules, .add = add, .arena = arena, .err = err};
     add->permissions = chassis_arena_alloc(arena, ADDED_MAX * sizeof *add->permissions);
-    add->bindings = chassis_arena_alloc(arena, ADDED_MAX * sizeof *add->bindings);
+    add->bindings = allocate_bindings(arena);
+    remove->bindings = allocate_bindings(arena);
+    s.certified.bindings = allocate_bindings(arena);
+    s.uncertified.bindings = allocate_bindings(arena);
     for (size_t i = 0; i < ARRAY_LEN(defaults); i++) {
-        const char *role = defaults[i].role, *name = role + strlen("draft.");
-        if (!has_role(rules, chassis_view_str(role))) {
-            add_permission(&s, role, defaults[i].right, defaults[i].pattern);
-            add_binding(&s, role,
-                        strcmp(name, "clients") == 0
-                            ? ACCESS_ANYONE
-                            : chassis_arena_printf(arena, "service:%s", name));
+        if (!has_role(rules, chassis_view_str(defaults[i].role))) {
+            add_permission(&s, defaults[i].role, defaults[i].right, defaults[i].pattern);
         }
     }
-    return bp_sd_each(txn, chassis_view(NULL, 0), arena, each_process, &s, err);
+    if (!has_role(rules, chassis_view_str("draft.clients"))) {
+        add_binding(&s, make_binding("draft.clients", ACCESS_ANYONE));
+    }
+    /* Services may depend on what rules allow that stay on. */
+    if (rules->mode != ACCESS_ON || add->mode != ACCESS_ON) {
+        add_binding(&s, make_binding(ACCESS_STRICT_ROLE, ACCESS_ANYONE));
+    }
+    CHASSIS_TRY(bp_sd_each(txn, chassis_view(NULL, 0), arena, each_process, &s, err));
+    settle_service_names(&s, remove);
+    return 0;
 }

@@ -8,10 +8,11 @@
 #include "model.h"
 
 /* Fills the permissions and bindings of `add`, in `arena`, with what `rules` lack for `add->mode`. A
- * role that exists is left as it is. CHASSIS_FAILED_PRECONDITION names a registered process of the
- * platform that could not enforce the rules, or could not register under them. */
+ * role that exists keeps its permissions. `remove` gets the bindings that would lend such a role to
+ * other services. CHASSIS_FAILED_PRECONDITION names a registered process of the platform that could
+ * not enforce the rules, or could not register under them. */
 int bp_access_platform_roles(struct chassis_txn *txn, const struct access_rules *rules,
                              struct chassis_arena *arena, struct access_rules *add,
-                             struct chassis_error *err);
+                             struct access_rules *remove, struct chassis_error *err);
 
 #endif

@@ -120,17 +120,16 @@ static void submit(struct chassis_call *call, struct chassis_buf *add, struct ch
     chassis_buf_fini(remove);
 }
 
-static void show_bindings(struct chassis_call *call, const struct access_rules *add,
-                          AC(SetModeResponse) * res)
+static AC(Binding) * *convert_bindings(struct chassis_call *call, const struct access_rules *rules)
 {
     struct chassis_arena *arena = chassis_call_answer_arena(call);
-    res->bindings = chassis_arena_alloc(arena, (add->n_bindings + 1) * sizeof *res->bindings);
-    for (size_t i = 0; i < add->n_bindings; i++) {
-        AC(Binding) *b = chassis_message_new(arena, &draft__access__v1__binding__descriptor);
-        b->role = chassis_arena_text(arena, add->bindings[i].role);
-        b->caller = chassis_arena_text(arena, add->bindings[i].caller);
-        res->bindings[res->n_bindings++] = b;
+    AC(Binding) **all = chassis_arena_alloc(arena, (rules->n_bindings + 1) * sizeof *all);
+    for (size_t i = 0; i < rules->n_bindings; i++) {
+        all[i] = chassis_message_new(arena, &draft__access__v1__binding__descriptor);
+        all[i]->role = chassis_arena_text(arena, rules->bindings[i].role);
+        all[i]->caller = chassis_arena_text(arena, rules->bindings[i].caller);
     }
+    return all;
 }
 
 static int run_set_mode(struct chassis_call *call, struct chassis_txn *txn,
@@ -140,20 +139,24 @@ static int run_set_mode(struct chassis_call *call, struct chassis_txn *txn,
     struct chassis_view stream = chassis_view_str(bp_access_change_stream(chassis_call_data(call)));
     struct access_rules add = {
         .mode = (enum access_mode)req->mode, .change_streams = &stream, .n_change_streams = 1};
-    struct access_rules *rules = NULL;
+    struct access_rules remove = {0}, *rules = NULL;
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     int r = bp_access_read_rules(txn, &rules, err);
     if (r == 0 && add.mode != ACCESS_OFF) {
-        r = bp_access_platform_roles(txn, rules, &arena, &add, err);
+        r = bp_access_platform_roles(txn, rules, &arena, &add, &remove, err);
     }
     if (r == 0) {
-        struct chassis_buf encoded = {0}, nothing = {0};
+        struct chassis_buf added = {0}, removed = {0};
         AC(SetModeResponse) *res = new_response(call);
         ((struct changing *)chassis_call_state(call))->revision = &res->revision;
-        show_bindings(call, &add, res);
-        access_rules_encode(&add, &encoded);
-        submit(call, &encoded, &nothing, true);
+        res->bindings = convert_bindings(call, &add);
+        res->n_bindings = add.n_bindings;
+        res->unbound = convert_bindings(call, &remove);
+        res->n_unbound = remove.n_bindings;
+        access_rules_encode(&add, &added);
+        access_rules_encode(&remove, &removed);
+        submit(call, &added, &removed, true);
     }
     access_rules_free(rules);
     chassis_arena_fini(&arena);
@@ -290,7 +293,7 @@ static int check_reporter(struct chassis_call *call, struct chassis_txn *txn, bo
     }
     int r =
         bp_sd_get(txn, chassis_view_str(peer->process), chassis_call_answer_arena(call), &p, err);
-    *ret_trusted = r == 0 && bp_sd_is_of_platform(&p.details);
+    *ret_trusted = r == 0 && bp_sd_is_of_platform(&p.details) && access_is_holder(call, p.name);
     for (size_t i = 0; r == 0 && !*ret_trusted && i < req->n_denials; i++) {
         const AC(Denial) *d = req->denials[i];
         if ((enum access_right)d->right != ACCESS_CALL_SERVICES || d->type[0] != '\0' ||

@@ -5,6 +5,8 @@
 #include "../machine.h"
 #include "rpc/access/guard.h"
 
+#define MACHINE_KINDS "type.googleapis.com/draft.machines."
+
 /* --- the caller --- */
 
 /* Truncates at a character boundary, so that the actor stays valid UTF-8. */
@@ -77,17 +79,32 @@ static void reply_delete(struct chassis_call *call, const void *result)
     key_value_delete_reply(call, &res);
 }
 
-/* The lock and the history of deployments are protected also without access rules. */
+/* Returns what the records of this kind are about, if only operators may change them now. The lock
+ * and the history of deployments are protected also without access rules. */
+static const char *find_reserved_subject(struct chassis_call *call, struct chassis_view kind)
+{
+    struct chassis_server *server = access_server_of(call);
+    if (chassis_view_starts_with(kind, chassis_view_str(BP_KV_DEPLOY_KINDS))) {
+        return "deployments";
+    }
+    if (chassis_view_starts_with(kind, chassis_view_str(MACHINE_KINDS)) &&
+        access_guard_mode(server) == ACCESS_ON && access_guard_is_strict(server)) {
+        return "machines: call as one, or with the role operator";
+    }
+    return NULL;
+}
+
 static int check_operator(struct chassis_call *call, const struct record_list *list,
                           struct chassis_error *err)
 {
     const struct bp_kv_op *ops = list->items;
     for (size_t i = 0; i < list->n; i++) {
-        if (ops[i].type != BP_KV_OP_GET &&
-            chassis_view_starts_with(ops[i].kind, chassis_view_str(BP_KV_DEPLOY_KINDS)) &&
-            chassis_call_peer(call)->access < CHASSIS_ACCESS_OPERATOR && !access_is_exempt(call)) {
+        const char *subject =
+            ops[i].type != BP_KV_OP_GET ? find_reserved_subject(call, ops[i].kind) : NULL;
+        if (subject != NULL && chassis_call_peer(call)->access < CHASSIS_ACCESS_OPERATOR &&
+            !access_is_exempt(call)) {
             return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
-                                     "only operators change the records of deployments");
+                                     "only operators change the records of %s", subject);
         }
     }
     return 0;
@@ -398,26 +415,25 @@ static const struct key_value_handlers handlers = {
 };
 
 /* Nothing here blocks: writes go to consensus, and reads take a few microseconds. List and Query
- * may scan many records, so they run on workers. */
+ * may scan many records, so they run on workers. A public method checks the access rules itself. */
 static const struct chassis_method_options options[] = {
-    {.method = "Set", .access = CHASSIS_ACCESS_PUBLIC, .runs_on = CHASSIS_ON_QUEUE},
-    {.method = "Delete", .access = CHASSIS_ACCESS_PUBLIC, .runs_on = CHASSIS_ON_QUEUE},
+    {.method = "Set", .is_public = true, .runs_on = CHASSIS_ON_QUEUE},
+    {.method = "Delete", .is_public = true, .runs_on = CHASSIS_ON_QUEUE},
     {.method = "Txn",
-     .access = CHASSIS_ACCESS_PUBLIC,
+     .is_public = true,
      .runs_on = CHASSIS_ON_QUEUE,
      .state_bytes = sizeof(struct bp_kv_txn)},
-    {.method = "Get",
-     .access = CHASSIS_ACCESS_PUBLIC,
-     .runs_on = CHASSIS_ON_QUEUE,
-     .idempotent = true},
-    {.method = "Watch",
-     .access = CHASSIS_ACCESS_PUBLIC,
-     .runs_on = CHASSIS_ON_LOOP,
-     .idempotent = true},
-    {.method = "*",
-     .access = CHASSIS_ACCESS_PUBLIC,
+    {.method = "Get", .is_public = true, .runs_on = CHASSIS_ON_QUEUE, .idempotent = true},
+    {.method = "Watch", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .idempotent = true},
+    {.method = "List",
+     .is_public = true,
      .idempotent = true,
      .state_bytes = sizeof(struct bp_kv_page)},
+    {.method = "Query",
+     .is_public = true,
+     .idempotent = true,
+     .state_bytes = sizeof(struct bp_kv_page)},
+    {.method = "*", .access = CHASSIS_ACCESS_OPERATOR},
     {0},
 };
 

@@ -49,6 +49,12 @@ static int check_text(struct chassis_view text, const char *what, size_t min, si
     return 0;
 }
 
+bool bp_sd_is_legacy_nonce(const struct bp_sd *sd, struct chassis_view nonce)
+{
+    const char *legacy = sd->options.legacy_nonce;
+    return legacy != NULL && legacy[0] != '\0' && chassis_view_eq(nonce, chassis_view_str(legacy));
+}
+
 int bp_sd_check_register(const struct bp_sd *sd, struct bp_sd_register *reg,
                          struct chassis_error *err)
 {
@@ -57,8 +63,7 @@ int bp_sd_check_register(const struct bp_sd *sd, struct bp_sd_register *reg,
     if (r != 0) {
         return r;
     }
-    if (sd->options.legacy_nonce != NULL && sd->options.legacy_nonce[0] != '\0' &&
-        chassis_view_eq(reg->nonce, chassis_view_str(sd->options.legacy_nonce))) {
+    if (bp_sd_is_legacy_nonce(sd, reg->nonce)) {
         reg->any_nonce = true;
         return check_text(reg->nonce, "the nonce", 1, BP_SD_NONCE_MAX, err);
     }
@@ -117,11 +122,13 @@ static void copy_text(char *out, size_t size, struct chassis_view text)
 }
 
 int bp_sd_token_make(struct bp_sd *sd, struct chassis_view pid, struct chassis_view name,
-                     uint64_t incarnation, char ret_token[CHASSIS_AUTH_TOKEN_MAX],
+                     uint64_t incarnation, bool expires, char ret_token[CHASSIS_AUTH_TOKEN_MAX],
                      struct chassis_error *err)
 {
+    const int64_t century_s = INT64_C(100) * 365 * 86400; /* every token must name an end */
     struct chassis_auth_claims claims = {.incarnation = incarnation, .issued_s = now_s(sd)};
-    claims.expires_s = claims.issued_s + (int64_t)(sd->options.token_ms / 1000);
+    claims.expires_s =
+        claims.issued_s + (expires ? (int64_t)(sd->options.token_ms / 1000) : century_s);
     copy_text(claims.process, sizeof claims.process, pid);
     copy_text(claims.name, sizeof claims.name, name);
     static_assert(sizeof claims.key_id >= BP_KEY_ID_SIZE, "a token has room for the id");

@@ -92,11 +92,12 @@ void bp_sd_heartbeat(struct bp_sd *sd, struct chassis_view pid, struct chassis_a
 /* INVALID_ARGUMENT naming the limit. */
 int bp_sd_check_register(const struct bp_sd *sd, struct bp_sd_register *reg,
                          struct chassis_error *err);
+bool bp_sd_is_legacy_nonce(const struct bp_sd *sd, struct chassis_view nonce);
 int bp_sd_check_pid(struct chassis_view pid, struct chassis_error *err);
 int bp_sd_check_details(const struct bp_sd_details *details, struct chassis_error *err);
 
 int bp_sd_token_make(struct bp_sd *sd, struct chassis_view pid, struct chassis_view name,
-                     uint64_t incarnation, char ret_token[CHASSIS_AUTH_TOKEN_MAX],
+                     uint64_t incarnation, bool expires, char ret_token[CHASSIS_AUTH_TOKEN_MAX],
                      struct chassis_error *err);
 /* Verifies a token with the key it names, from this node's store. CHASSIS_UNAUTHENTICATED gives the
  * reason. CHASSIS_NOT_FOUND: this node does not have the key (yet). */

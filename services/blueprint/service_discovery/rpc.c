@@ -16,8 +16,11 @@ static void reply_registered(struct chassis_call *call, const void *data)
     struct chassis_arena *arena = chassis_call_answer_arena(call);
     struct chassis_error err = {0};
     char token[CHASSIS_AUTH_TOKEN_MAX];
+    /* The original's chassis keeps its first token. It cannot run under access rules. */
+    bool expires = !bp_sd_is_legacy_nonce(sd, chassis_view_str(req->nonce)) ||
+                   access_guard_mode(access_server_of(call)) == ACCESS_ON;
     int r = bp_sd_token_make(sd, result->pid, bp_kv_trim(chassis_view_str(req->name)),
-                             result->incarnation, token, &err);
+                             result->incarnation, expires, token, &err);
     if (r != 0) {
         chassis_call_fail_error(call, &err);
         return;
@@ -85,20 +88,11 @@ static const char *describe_end(struct chassis_call *call)
                                 failure);
 }
 
-/* A deployed service gets the tokens of its callers, and must not end their registrations with them.
- * Other processes may have no name here but that of the token. */
+/* A service gets the tokens of its callers, and must not end their registrations with them. */
 static int check_holder(struct chassis_call *call, const char *service, struct chassis_error *err)
 {
-    if (!access_is_on(call)) {
-        return 0;
-    }
-    const struct access_caller caller = access_caller_of(call);
     const struct access_need need = {ACCESS_REGISTER_SERVICES, .name = chassis_view_str(service)};
-    struct chassis_view name = access_name_of(&caller, need.right);
-    bool is_foreign =
-        chassis_view_starts_with(name, chassis_view_str(ACCESS_DEPLOYED_CALLER)) &&
-        strcmp((const char *)name.data + strlen(ACCESS_DEPLOYED_CALLER), service) != 0;
-    return is_foreign ? access_check(call, &need, err) : 0;
+    return access_is_holder(call, need.name) ? 0 : access_check(call, &need, err);
 }
 
 /* Ending a process requires its token. Returns 0 when the removal is proposed. */
@@ -284,30 +278,28 @@ static const struct service_discovery_handlers handlers = {
  * authenticated by its token. Workers verify the signatures. */
 static const struct chassis_method_options options[] = {
     {.method = "Query",
-     .access = CHASSIS_ACCESS_PUBLIC,
+     .is_public = true,
      .idempotent = true,
      .state_bytes = sizeof(struct bp_sd_query)},
     {.method = "Synchronize",
-     .access = CHASSIS_ACCESS_PUBLIC,
+     .is_public = true,
      .runs_on = CHASSIS_ON_LOOP,
      .state_bytes = sizeof(struct bp_sd_sync),
      .prepare = bp_sd_sync_prepare,
      .prepare_each = true,
      .never_shed = true},
     {.method = "Report",
-     .access = CHASSIS_ACCESS_PUBLIC,
+     .is_public = true,
      .runs_on = CHASSIS_ON_LOOP,
      .state_bytes = sizeof(struct bp_sd_sync),
      .prepare = bp_sd_sync_prepare,
      .never_shed = true},
     {.method = "Remove", .access = CHASSIS_ACCESS_OPERATOR},
-    {.method = "Watch",
-     .access = CHASSIS_ACCESS_PUBLIC,
-     .runs_on = CHASSIS_ON_LOOP,
-     .idempotent = true},
-    {.method = "Initialize", .access = CHASSIS_ACCESS_PUBLIC, .idempotent = true}, /* the nonce */
+    {.method = "Watch", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .idempotent = true},
+    {.method = "Initialize", .is_public = true, .idempotent = true}, /* the nonce */
     {.method = "ReportHealth", .access = CHASSIS_ACCESS_OPERATOR},
-    {.method = "*", .access = CHASSIS_ACCESS_PUBLIC},
+    {.method = "Finalize", .is_public = true},
+    {.method = "*", .access = CHASSIS_ACCESS_OPERATOR},
     {0},
 };
 

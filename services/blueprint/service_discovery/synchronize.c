@@ -24,7 +24,7 @@ static void add_token(struct bp_sd_sync *s, SD(ClusterDetails) * m)
     char *token = chassis_arena_alloc(&s->arena, CHASSIS_AUTH_TOKEN_MAX);
     struct chassis_error err = {0};
     if (bp_sd_token_make(s->sd, s->report.pid, chassis_view_str(s->claims.name),
-                         s->claims.incarnation, token, &err) != 0) {
+                         s->claims.incarnation, true, token, &err) != 0) {
         chassis_log_error(s->sd->log, "cannot renew a token", chassis_f_err(&err));
         return;
     }
@@ -242,6 +242,21 @@ static int admit_permanent(struct bp_sd_sync *s, struct chassis_error *err)
     return 0;
 }
 
+/* Returns the value of ACCESS_METADATA for the caller. */
+static struct chassis_view describe_caller(struct chassis_call *call)
+{
+    const struct chassis_peer *peer = chassis_call_peer(call);
+    const struct access_caller caller = access_caller_of(call);
+    bool has_certificate = peer->name[0] != '\0';
+    if (has_certificate && peer->access == CHASSIS_ACCESS_PEER) {
+        return chassis_view_str(ACCESS_CERTIFIED_PEER);
+    }
+    if (!has_certificate && access_is_exempt(call)) {
+        return chassis_view_str("operator");
+    }
+    return access_name_of(&caller, ACCESS_REGISTER_SERVICES);
+}
+
 /* Switching the rules on gives the platform's roles to the callers that are noted here. A process
  * chooses its group, so it needs the right to register under that name. */
 static int admit_platform(struct bp_sd_sync *s, struct chassis_error *err)
@@ -253,14 +268,11 @@ static int admit_platform(struct bp_sd_sync *s, struct chassis_error *err)
     }
     const struct record_list *list = &s->report.details.metadata;
     struct bp_sd_metadata *all = (struct bp_sd_metadata *)(uintptr_t)list->items;
-    const struct access_caller caller = access_caller_of(s->call);
     bool enforces = false;
     for (size_t i = 0; i < list->n; i++) {
         if (chassis_view_is(all[i].key, ACCESS_METADATA)) {
             enforces = true;
-            all[i].value = access_is_exempt(s->call)
-                               ? chassis_view_str("operator")
-                               : access_name_of(&caller, ACCESS_REGISTER_SERVICES);
+            all[i].value = describe_caller(s->call);
         }
     }
     return enforces || access_guard_mode(access_server_of(s->call)) != ACCESS_ON

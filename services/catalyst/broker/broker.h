@@ -203,6 +203,7 @@ struct cat_publish_event {
     int status; /* 0 stored or duplicate; CHASSIS_TOO_LARGE, CHASSIS_RESOURCE_EXHAUSTED … */
     bool duplicate;
     bool copied;       /* the rules have chosen several streams */
+    bool withheld;     /* from a stream whose rules match, because of `source_prefix` */
     uint64_t sequence; /* in the first stream that took it; 0 for a duplicate not kept any more */
     struct fingerprint fingerprint; /* private to the broker */
 };
@@ -236,6 +237,8 @@ struct cat_publish {
     uint64_t round;
     const struct cat_stream_names
         *only; /* narrows the streams that the rules choose; may be NULL */
+    /* Unless it is empty, a rule of another stream than `default` counts only if its source begins so. */
+    struct chassis_view source_prefix;
     /* With a `round`: runs for each stream that is unavailable for an event. May be NULL. */
     void (*unavailable)(struct cat_publish *publish, uint32_t event, struct chassis_view stream);
     /* Runs before `done` for an event that was not stored in all of its streams. May be NULL. */

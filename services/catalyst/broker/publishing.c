@@ -11,6 +11,7 @@
 
 #include "base/array.h"
 #include "catalyst/broker/internal.h"
+#include "catalyst/event/subject.h"
 #include "streams/space.h"
 
 enum {
@@ -327,6 +328,26 @@ static bool is_named(const struct cat_stream_names *names, const struct stream *
     return false;
 }
 
+static bool matches(struct chassis_view pattern, struct chassis_view name)
+{
+    return pattern.len == 0 || cat_subject_match(pattern, name);
+}
+
+/* Whether the stream takes the event by a rule whose source begins with `prefix`. */
+static bool takes_by_source(const struct stream *s, const struct cat_event *event,
+                            struct chassis_view prefix)
+{
+    const struct cat_selection *rules = s->config->is.takes.items;
+    for (size_t i = 0; i < s->config->is.takes.n; i++) {
+        if (chassis_view_starts_with(rules[i].source, prefix) &&
+            matches(rules[i].source, event->source) && matches(rules[i].type, event->type) &&
+            matches(rules[i].subject, event->subject)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void spread_to(void *data, uint32_t number)
 {
     struct spread *to = data;
@@ -334,9 +355,15 @@ static void spread_to(void *data, uint32_t number)
     if (s == NULL) {
         return;
     }
+    struct chassis_view prefix = to->item.publish->source_prefix;
+    struct cat_publish_event *e = &to->item.publish->events[to->item.event];
+    if (prefix.len != 0 && s != to->broker->catch_all && !takes_by_source(s, &e->event, prefix)) {
+        e->withheld = true;
+        return;
+    }
     bool wanted = to->only == NULL || is_named(to->only, s);
     to->reached |= wanted;
-    to->item.publish->events[to->item.event].copied = !to->item.first;
+    e->copied = !to->item.first;
     if (!wanted) { /* it has the event already */
         to->marks |= CAT_MARK_COPY;
     } else if (s->phase == STREAM_UNAVAILABLE) {
@@ -460,7 +487,7 @@ void cat_publish(struct cat_broker *b, struct cat_publish *p)
     for (uint32_t i = 0; i < p->n_events; i++) {
         struct cat_publish_event *e = &p->events[i];
         e->status = 0;
-        e->duplicate = e->copied = false;
+        e->duplicate = e->copied = e->withheld = false;
         e->sequence = 0;
         e->fingerprint = (struct fingerprint){0};
         p->bytes += e->event.bytes.len + EVENT_OVERHEAD;

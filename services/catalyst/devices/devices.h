@@ -31,7 +31,8 @@ struct cat_devices_options {
     struct chassis_logger *log;
     /* Appends the stored form of a consumer group's filter for one subject. */
     void (*subject_filter)(const char *subject, struct chassis_buf *out);
-    bool (*has_rules)(void *data); /* whether access rules are enforced; may be NULL */
+    bool (*has_rules)(void *data);        /* whether access rules are enforced; may be NULL */
+    bool (*has_strict_rules)(void *data); /* whether strict ones are; may be NULL */
     void *rules_data;
 };
 int cat_devices_open(const struct cat_devices_options *options, struct cat_devices **ret_devices,

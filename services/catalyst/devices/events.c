@@ -45,6 +45,7 @@ static void on_published(struct cat_publish *publish)
     struct batch *b = chassis_container_of(publish, struct batch, publish);
     struct cat_device *d = b->device;
     uint64_t stored = 0, lost = 0;
+    bool withheld = false;
     if (d->publishing == publish) {
         d->publishing = NULL;
     }
@@ -54,10 +55,15 @@ static void on_published(struct cat_publish *publish)
         } else if (b->mark != NULL && b->events[i].status == CHASSIS_TOO_LARGE) {
             lost += cat_mark_add(b->mark, b->sequences[i]);
         }
+        withheld = withheld || b->events[i].withheld;
         chassis_buf_fini(&b->bytes[i]);
     }
     if (publish->err.code != 0) {
         cat_device_warn(d, "an event was not stored", chassis_error_text(&publish->err));
+    } else if (withheld) {
+        cat_device_warn(d, "an event was kept out of a stream that takes its type",
+                        "under strict access rules the stream needs a rule that names devices, "
+                        "such as --take 'source=" SOURCE ">,type=TYPE'");
     }
     d->row.stored += stored;
     d->dirty = d->dirty || stored != 0;
@@ -157,6 +163,11 @@ void cat_device_publish(struct cat_device *d, const struct cat_exchange *x)
         expected += e.sequence == expected;
     }
     cat_device_lose(d, lost);
+    /* A device chooses its types, so a rule on a type alone would let it pose as a service. */
+    const struct cat_devices_options *o = &d->all->options;
+    if (o->has_strict_rules != NULL && o->has_strict_rules(o->rules_data)) {
+        b->publish.source_prefix = chassis_view_str(SOURCE);
+    }
     d->publishing = &b->publish;
     cat_publish(d->all->options.broker, &b->publish);
 }

@@ -67,6 +67,11 @@ bool cat_has_rules(void *chassis)
     return access_guard_mode(chassis_runtime_server(chassis)) == ACCESS_ON;
 }
 
+bool cat_has_strict_rules(void *chassis)
+{
+    return cat_has_rules(chassis) && access_guard_is_strict(chassis_runtime_server(chassis));
+}
+
 static int check(struct chassis_call *call, enum access_right right, struct chassis_view stream,
                  struct chassis_error *err)
 {
@@ -160,6 +165,11 @@ bool cat_could_look(struct chassis_call *call, struct chassis_view stream)
 {
     const struct access_need need = to_look_at(stream);
     return access_passes(call, &need);
+}
+
+bool cat_shows_urls(struct chassis_call *call)
+{
+    return access_passes(call, &(struct access_need){ACCESS_MANAGE_STREAMS, .prefix = true});
 }
 
 bool cat_may_list(struct chassis_call *call)

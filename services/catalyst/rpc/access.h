@@ -12,6 +12,7 @@
 void cat_access_start(struct chassis_server *server, struct cat_service *service);
 /* Whether the rules are enforced. */
 bool cat_has_rules(void *chassis);
+bool cat_has_strict_rules(void *chassis);
 
 int cat_check_consume(struct chassis_call *call, struct chassis_view stream,
                       struct chassis_error *err);
@@ -32,6 +33,8 @@ bool cat_may_list(struct chassis_call *call);
 
 /* Whether cat_may_look would pass. */
 bool cat_could_look(struct chassis_call *call, struct chassis_view stream);
+/* Whether the caller may see the path and query of webhooks: it may change them. */
+bool cat_shows_urls(struct chassis_call *call);
 /* Whether a list has what belongs to this stream. */
 bool cat_shows(struct chassis_call *call, struct chassis_view stream);
 

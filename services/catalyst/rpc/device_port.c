@@ -286,6 +286,7 @@ int cat_device_port_open(struct cat_device_port *p, struct chassis_error *err)
                                           .log = chassis_log_module("catalyst.devices"),
                                           .subject_filter = subject_filter,
                                           .has_rules = cat_has_rules,
+                                          .has_strict_rules = cat_has_strict_rules,
                                           .rules_data = p->chassis};
     int rc = cat_devices_open(&options, &p->devices, err);
     rc = rc == 0 && p->unsaved ? confirm_secret(p, err) : rc;

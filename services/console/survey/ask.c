@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "access/rules.h"
 #include "ask_time.h"
 #include "base/array.h"
 #include "base/host_port.h"
@@ -239,6 +240,7 @@ static void add_registered(struct survey_round *r, const struct survey_entry *kn
     p->registration = k->registration;
     p->self_reported = k->self_reported;
     p->job = k->job;
+    p->certified = k->certified;
     p->host_lost = k->host_lost;
     p->joined_ns = k->joined_ns;
     p->reported_ns = k->reported_ns;
@@ -283,6 +285,8 @@ static struct survey_entry entry_of(struct survey_round *r, const SD(Process) * 
         /* The chassis always sends this key. Other programs are left to Blueprint's probes. */
         e.askable |= strcmp(m->key, "draft.rpc_services") == 0 && p->ip_address[0] != '\0';
         e.tls_name = strcmp(m->key, "draft.tls_name") == 0 ? m->value : e.tls_name;
+        e.process.certified |=
+            strcmp(m->key, ACCESS_METADATA) == 0 && access_is_certified(chassis_view_str(m->value));
         e.process.release = strcmp(m->key, "draft.release") == 0 ? m->value : e.process.release;
         if (strncmp(m->key, sqlite, strlen(sqlite)) == 0) {
             files[e.process.n_files++] = (struct survey_file){m->key + strlen(sqlite), m->value};
@@ -398,6 +402,7 @@ void survey_round_run(struct survey_round *r, const struct survey_round *previou
     }
     if (f->registry_read && enforced && !stale) {
         survey_ask_denials(r);
+        survey_ask_rules(r);
     }
     if (f->registry_read && !stale) {
         survey_ask_deployments(r);

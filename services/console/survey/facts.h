@@ -68,6 +68,7 @@ struct survey_process {
     bool open;                 /* other machines can reach it, and it enforces no access rules */
     bool requires_certificate; /* of its callers */
     bool dry_run;              /* of the access rules */
+    bool certified;            /* it has its rights by its certificate; of the platform only */
     bool denied;               /* they keep it from its work; `problems` says how */
     const char *lack;          /* why its first check of SURVEY_CAUSE_RESOURCE fails; may be NULL */
     const struct survey_handler *handlers;
@@ -283,6 +284,9 @@ struct survey_facts {
     size_t n_misses;
     struct survey_denial *denials; /* none unless the rules are enforced */
     size_t n_denials;
+    bool rules_are_lax;         /* they are enforced, but not strict */
+    const char **token_holders; /* services whose `service:` name has a role of the platform */
+    size_t n_token_holders;
     struct survey_deployment *deployments;
     size_t n_deployments;
     bool deployer_at_work; /* somebody holds the lock */

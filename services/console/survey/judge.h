@@ -64,6 +64,7 @@ void judge_explain_denial(struct judge *j, const char *service,
 void judge_denied_instance(struct judge *j, const struct survey_process *process);
 /* After judge_services: the denials that no finding has told. */
 void judge_denials(struct judge *j, const struct survey_report *report);
+void judge_rules(struct judge *j);
 
 /* model_processes.c: what Look tells of the processes of one service, and of all together. */
 void judge_instances(struct judge *j, const struct survey_process *processes, size_t n);

@@ -352,6 +352,7 @@ void survey_judge(struct survey_facts *facts, const struct survey_facts *before,
     judge_services(&j, ret_report);
     judge_all_processes(&j);
     judge_denials(&j, ret_report);
+    judge_rules(&j);
     judge_trust(&j);
     judge_work(&j, ret_report);
     judge_jobs(&j);

@@ -1,4 +1,4 @@
-/* Findings about services that the access rules keep from their work.
+/* Findings about gaps in the access rules, and about services that they keep from their work.
  *
  * A process knows what it is denied now. Blueprint also remembers single calls and processes that
  * could not register, but any caller can add to that list, so it gives no error by itself. */
@@ -101,5 +101,57 @@ void judge_denials(struct judge *j, const struct survey_report *r)
         tell(j, service, &f,
              "Grant the right, or forget the denial with " DENIED_COMMAND " --clear.");
         judge_add(j, f);
+    }
+}
+
+/* Whether the service has registered processes, and each has its rights by its certificate. */
+static bool is_certified(const struct survey_facts *facts, const char *service)
+{
+    bool found = false;
+    for (size_t i = 0; i < facts->n_processes; i++) {
+        const struct survey_process *p = &facts->processes[i];
+        if (p->left_ns != 0 || p->pid[0] == '\0' || strcmp(p->name, service) != 0) {
+            continue;
+        }
+        if (!p->certified) {
+            return false;
+        }
+        found = true;
+    }
+    return found;
+}
+
+void judge_rules(struct judge *j)
+{
+    const char *lenders = NULL;
+    for (size_t i = 0; i < j->facts->n_token_holders; i++) {
+        const char *service = j->facts->token_holders[i];
+        lenders = is_certified(j->facts, service) ? judge_list(j, lenders, service) : lenders;
+    }
+    if (lenders != NULL) {
+        judge_add(
+            j,
+            (struct survey_finding){
+                .id = "rights-lent",
+                .text = "The platform lends its rights to the services that it calls",
+                .reason = JUDGE_TEXT(
+                    j, "the roles of %s are bound to the tokens that their calls carry", lenders),
+                .address = "#/access",
+                .command = "dctl access bindings",
+                .advice =
+                    "Run dctl access enable again. It leaves the roles to the certificates."});
+    }
+    if (j->facts->rules_are_lax) {
+        judge_add(
+            j, (struct survey_finding){
+                   .id = "rules-not-strict",
+                   .text = "The access rules are not strict",
+                   .reason =
+                       "any service can use Drasi's queries and Push sources and write "
+                       "records of machines, and a device can publish into the streams of services",
+                   .address = "#/access",
+                   .advice =
+                       "Grant what your services need (see 'Strict rules' in the guide on access "
+                       "rules), then run dctl access bind " ACCESS_STRICT_ROLE " anyone."});
     }
 }

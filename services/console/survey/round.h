@@ -65,6 +65,7 @@ void survey_visit(struct survey_round *round);
 
 /* ask_access.c */
 void survey_ask_denials(struct survey_round *round);
+void survey_ask_rules(struct survey_round *round);
 
 /* ask_trust.c: removed machines, and the rotation. */
 void survey_ask_trust(struct survey_round *round);

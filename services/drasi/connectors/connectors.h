@@ -29,6 +29,20 @@ struct drs_connector_spec {
  * CHASSIS_INVALID_ARGUMENT names the property. */
 int drs_connector_validate(const struct drs_connector_spec *spec, struct chassis_buf *out,
                            struct chassis_error *err);
+/* What a caller needs in order to see or apply a connector, beside the rights on the queries that it
+ * reads. Drasi works with its own rights, so each kind states this. */
+enum drs_needs {
+    DRS_NEEDS_UNSTATED, /* only operators get such a kind */
+    DRS_NEEDS_NOTHING,  /* it brings no data of its own */
+    DRS_NEEDS_NAME,     /* no right of the platform covers its data, so its name stands for them */
+    DRS_NEEDS_STREAM,   /* the right on its property `stream`; with `topics`, that on its name */
+    DRS_NEEDS_RECORDS,  /* the rights on its properties `types` and `processes` */
+    DRS_NEEDS_OPERATOR, /* only operators apply it, also without access rules */
+};
+/* Any thread. */
+enum drs_needs drs_connector_needs(const struct drs_connector_spec *spec);
+/* Gives the role and the name of one kind. False past the last. Any thread. */
+bool drs_connector_kind_at(size_t index, struct drs_connector_spec *ret_spec);
 /* The cluster version that brought its kind. Any thread. */
 uint32_t drs_connector_since(const struct drs_connector_spec *spec);
 /* Whether the connector makes something outside that its deletion must remove. If so, appends the

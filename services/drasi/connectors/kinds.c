@@ -372,52 +372,54 @@ static int by_catalyst_or_kafka(struct drs_connector *c, struct chassis_error *e
 static const struct kind {
     enum drs_kind role;
     const char *name;
+    enum drs_needs needs;
     drs_attempt_fn *attempt;
     int (*validate)(struct drs_value properties, struct chassis_error *err);
     uint32_t since; /* the cluster version that brought it; 0 = the first */
     struct property properties[PROPERTIES_MAX];
 } kinds[] = {
-    {DRS_KIND_SOURCE, "PostgreSQL", by_postgres, NULL, 0,
+    {DRS_KIND_SOURCE, "PostgreSQL", DRS_NEEDS_NAME, by_postgres, NULL, 0,
      {CONNECTION, {"tables", words, NULL}, {"publication", word, OPTIONAL}}},
-    {DRS_KIND_SOURCE, "Blueprint", drs_blueprint_source, validate_blueprint, 0,
+    {DRS_KIND_SOURCE, "Blueprint", DRS_NEEDS_RECORDS, drs_blueprint_source, validate_blueprint, 0,
      {{"types", words, OPTIONAL}, {"processes", flag, "false"}, {"descriptors", text, OPTIONAL},
       {"gracePeriod", period, OPTIONAL}}},
-    {DRS_KIND_SOURCE, "Catalyst", drs_catalyst_source, validate_catalyst, 0,
+    {DRS_KIND_SOURCE, "Catalyst", DRS_NEEDS_STREAM, drs_catalyst_source, validate_catalyst, 0,
      {{"stream", name, NULL}, {"label", word, NULL}, {"bySite", flag, OPTIONAL},
       {"gracePeriod", period, OPTIONAL}, {"timeProperty", word, OPTIONAL},
       {"plainValues", flag, OPTIONAL}, {"skipRetained", flag, OPTIONAL},
       {"readingFields", words, OPTIONAL}, {"readingRange", range, OPTIONAL}}},
-    {DRS_KIND_SOURCE, "Debezium", by_catalyst_or_kafka, validate_debezium, DRS_VERSION_SOURCES,
+    {DRS_KIND_SOURCE, "Debezium", DRS_NEEDS_STREAM, by_catalyst_or_kafka, validate_debezium,
+     DRS_VERSION_SOURCES,
      {{"stream", name, OPTIONAL}, {"brokers", brokers, OPTIONAL}, {"topics", topics, OPTIONAL},
       {"keys", keys, OPTIONAL}, {"fullNames", flag, "false"}, {"user", word_or_secret, OPTIONAL},
       {"password", password, OPTIONAL}, {"mechanism", mechanism, OPTIONAL},
       {"ssl", broker_ssl, OPTIONAL}, {"snapshots", snapshots, OPTIONAL}}},
-    {DRS_KIND_SOURCE, "MySQL", by_mysql, NULL, DRS_VERSION_SOURCES,
+    {DRS_KIND_SOURCE, "MySQL", DRS_NEEDS_NAME, by_mysql, NULL, DRS_VERSION_SOURCES,
      {{"host", word_or_secret, "\"localhost\""}, {"port", port, "3306"},
       {"database", word_or_secret, NULL}, {"user", word_or_secret, NULL},
       {"password", password, OPTIONAL}, {"ssl", mysql_ssl, "\"prefer\""}, {"tables", words, NULL}}},
-    {DRS_KIND_SOURCE, "MQTT", by_mqtt, validate_login, DRS_VERSION_SOURCES,
+    {DRS_KIND_SOURCE, "MQTT", DRS_NEEDS_NAME, by_mqtt, validate_login, DRS_VERSION_SOURCES,
      {{"host", word, "\"localhost\""}, {"port", port, "1883"}, {"user", word_or_secret, OPTIONAL},
       {"password", password, OPTIONAL}, {"ssl", broker_ssl, "\"disable\""},
       {"topics", filters, NULL}, {"label", word, NULL}}},
-    {DRS_KIND_SOURCE, "Query", drs_query_source, NULL, DRS_VERSION_SOURCES,
+    {DRS_KIND_SOURCE, "Query", DRS_NEEDS_NOTHING, drs_query_source, NULL, DRS_VERSION_SOURCES,
      {{"query", name, NULL}, {"label", word, NULL}}},
-    {DRS_KIND_SOURCE, "Push", NULL, NULL, 0, {{0}}},
-    {DRS_KIND_REACTION, "Catalyst", drs_catalyst_reaction, NULL, 0,
+    {DRS_KIND_SOURCE, "Push", DRS_NEEDS_NAME, NULL, NULL, 0, {{0}}},
+    {DRS_KIND_REACTION, "Catalyst", DRS_NEEDS_STREAM, drs_catalyst_reaction, NULL, 0,
      {{"stream", name, NULL}, ON_GAP}},
-    {DRS_KIND_REACTION, "Http", drs_http_reaction, NULL, 0,
+    {DRS_KIND_REACTION, "Http", DRS_NEEDS_NOTHING, drs_http_reaction, NULL, 0,
      {{"url", url, NULL}, {"token", name, OPTIONAL}, ON_GAP}},
-    {DRS_KIND_REACTION, "Grpc", drs_grpc_reaction, validate_grpc, 0,
+    {DRS_KIND_REACTION, "Grpc", DRS_NEEDS_NOTHING, drs_grpc_reaction, validate_grpc, 0,
      {{"address", address, OPTIONAL}, {"service", name, OPTIONAL},
       {"protocol", protocol, "\"draft.queries.v1\""}, ON_GAP}},
-    {DRS_KIND_REACTION, "StoredProc", by_postgres, validate_procedures, 0,
+    {DRS_KIND_REACTION, "StoredProc", DRS_NEEDS_NOTHING, by_postgres, validate_procedures, 0,
      {CONNECTION, {"addedResultCommand", command, OPTIONAL},
       {"updatedResultCommand", command, OPTIONAL}, {"deletedResultCommand", command, OPTIONAL},
       {"resetCommand", command, OPTIONAL}, {"databaseClient", database_client, OPTIONAL}, ON_GAP}},
-    {DRS_KIND_REACTION, "Draco", drs_draco_reaction, NULL, DRS_ENGINE_ALARMS,
+    {DRS_KIND_REACTION, "Draco", DRS_NEEDS_OPERATOR, drs_draco_reaction, NULL, DRS_ENGINE_ALARMS,
      {{"extension", word, NULL}, {"profile", word, "\"default\""}, {"tenant", name, "\"default\""},
       {"address", address, OPTIONAL}, {"keyColumns", key_columns, OPTIONAL}, ON_GAP}},
-    {DRS_KIND_REACTION, "Log", drs_log_reaction, NULL, 0, {ON_GAP}},
+    {DRS_KIND_REACTION, "Log", DRS_NEEDS_NOTHING, drs_log_reaction, NULL, 0, {ON_GAP}},
 };
 /* clang-format on */
 
@@ -435,6 +437,21 @@ drs_attempt_fn *drs_connector_attempt(const struct drs_connector_spec *spec)
 {
     const struct kind *kind = kind_of(spec);
     return kind != NULL ? kind->attempt : NULL;
+}
+
+enum drs_needs drs_connector_needs(const struct drs_connector_spec *spec)
+{
+    const struct kind *kind = kind_of(spec);
+    return kind != NULL ? kind->needs : DRS_NEEDS_UNSTATED;
+}
+
+bool drs_connector_kind_at(size_t index, struct drs_connector_spec *ret_spec)
+{
+    if (index >= sizeof kinds / sizeof kinds[0]) {
+        return false;
+    }
+    *ret_spec = (struct drs_connector_spec){.role = kinds[index].role, .kind = kinds[index].name};
+    return true;
 }
 
 uint32_t drs_connector_since(const struct drs_connector_spec *spec)

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "rpc/access/guard.h"
 #include "runtime/origin.h"
 #include "verifier/verifier.h"
 
@@ -29,6 +30,9 @@ int drs_authenticate(struct chassis_call *call, struct drs_caller *ret_caller,
 {
     struct drs_node *node = drs_node_of(chassis_call_data(call));
     struct drs_caller caller = {.access = chassis_call_peer(call)->access};
+    if (caller.access == CHASSIS_ACCESS_SERVICE && access_is_on(call)) {
+        caller.process_call = call;
+    }
     if (caller.access != CHASSIS_ACCESS_PUBLIC) { /* a browser lends such rights to every page */
         *ret_caller = caller;
         return chassis_runtime_check_origin(chassis_runtime_settings(node->replica.chassis), call,
@@ -68,10 +72,28 @@ static bool has_scope(const struct drs_caller *caller, enum drs_right right, con
     return false;
 }
 
+bool drs_needs_source_rights(const struct drs_caller *caller)
+{
+    return caller->process_call != NULL &&
+           access_guard_is_strict(access_server_of(caller->process_call));
+}
+
+void drs_source_need_init(struct drs_source_need *need, enum access_right right,
+                          struct chassis_view source)
+{
+    snprintf(need->stream, sizeof need->stream, "drasi.%.*s", CHASSIS_VIEW_ARG(source));
+    need->need = (struct access_need){right, .name = chassis_view_str(need->stream)};
+}
+
 int drs_authorize(const struct drs_caller *caller, enum drs_right right, const char *name,
                   struct chassis_error *err)
 {
     char scope[SCOPE_SIZE];
+    if (right == DRS_MAY_WRITE && drs_needs_source_rights(caller)) {
+        struct drs_source_need source;
+        drs_source_need_init(&source, ACCESS_PRODUCE_STREAMS, chassis_view_str(name));
+        return access_check(caller->process_call, &source.need, err);
+    }
     if (caller->access >=
         (right == DRS_MAY_MANAGE ? CHASSIS_ACCESS_OPERATOR : CHASSIS_ACCESS_SERVICE)) {
         return 0;

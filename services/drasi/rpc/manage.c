@@ -158,11 +158,15 @@ static int authorize_jobs(struct drs_request *r, struct chassis_error *err)
 {
     for (size_t i = 0; r->caller.access < CHASSIS_ACCESS_OPERATOR && i < r->specs.n; i++) {
         const struct drs_resource resource = {.spec = r->specs.items[i]};
-        if (resource.spec.kind == DRS_KIND_REACTION &&
-            strcmp(drs_resource_connector(&resource, &r->arena).kind, "Draco") == 0) {
+        if (resource.spec.kind != DRS_KIND_REACTION && resource.spec.kind != DRS_KIND_SOURCE) {
+            continue;
+        }
+        const struct drs_connector_spec connector = drs_resource_connector(&resource, &r->arena);
+        if (drs_connector_needs(&connector) == DRS_NEEDS_OPERATOR) {
             return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
-                                     "reaction '%.*s': only an operator may apply the kind Draco",
-                                     CHASSIS_VIEW_ARG(resource.spec.name));
+                                     "%s '%.*s': only an operator may apply the kind %s",
+                                     resource.spec.kind == DRS_KIND_SOURCE ? "source" : "reaction",
+                                     CHASSIS_VIEW_ARG(resource.spec.name), connector.kind);
         }
     }
     return 0;

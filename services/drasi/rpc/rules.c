@@ -58,15 +58,52 @@ static void add_queries(struct walk *w, struct record_list queries)
     }
 }
 
-/* Catalyst keeps streams in topics of such names. */
-static int check_topics(struct walk *w, struct drs_list topics)
+static int check_name(struct walk *w, const struct drs_spec *spec)
+{
+    if (!drs_needs_source_rights(&w->r->caller)) {
+        return 0;
+    }
+    struct drs_source_need source;
+    drs_source_need_init(&source, ACCESS_CONSUME_STREAMS, spec->name);
+    return require(w, source.need);
+}
+
+/* Catalyst keeps streams in topics whose names begin with "draft-". */
+static int check_topics(struct walk *w, const struct drs_spec *spec, struct drs_list topics)
 {
     for (size_t i = 0; i < topics.count; i++) {
         if (chassis_view_starts_with(topics.items[i].text, chassis_view_str("draft-"))) {
             return require(w, (struct access_need){ACCESS_CONSUME_STREAMS, .prefix = true});
         }
     }
-    return 0;
+    return check_name(w, spec);
+}
+
+static int check_stream(struct walk *w, const struct drs_spec *spec, struct drs_value properties)
+{
+    struct drs_value topics = drs_value_get(properties, "topics");
+    if (topics.type == DRS_LIST) {
+        return check_topics(w, spec, topics.list);
+    }
+    struct chassis_view stream = drs_value_get(properties, "stream").text;
+    if (spec->kind != DRS_KIND_SOURCE) {
+        return require(w, (struct access_need){ACCESS_PRODUCE_STREAMS, .name = stream});
+    }
+    w->r->reads_streams = true;
+    CHASSIS_TRY(require(w, (struct access_need){ACCESS_CONSUME_STREAMS, .name = stream}));
+    return check_mark(w, spec->name);
+}
+
+static int check_records(struct walk *w, struct drs_value properties)
+{
+    struct drs_value types = drs_value_get(properties, "types");
+    for (size_t i = 0; types.type == DRS_LIST && i < types.list.count; i++) {
+        CHASSIS_TRY(require(w, access_need_of_records(false, types.list.items[i].text,
+                                                      chassis_view_str(""), true)));
+    }
+    return drs_is_true(drs_value_get(properties, "processes"))
+               ? require(w, (struct access_need){ACCESS_FIND_SERVICES, .prefix = true})
+               : 0;
 }
 
 /* The queries that it reads are left in the walk. */
@@ -75,37 +112,25 @@ static int check_connector(struct walk *w, const struct drs_spec *spec)
     add_queries(w, spec->queries);
     struct drs_connector_spec connector =
         drs_resource_connector(&(struct drs_resource){.spec = *spec}, &w->arena);
-    bool catalyst =
-        strcmp(connector.kind, "Catalyst") == 0 || strcmp(connector.kind, "Debezium") == 0;
-    if (!catalyst && strcmp(connector.kind, "Blueprint") != 0) {
-        return 0;
-    }
     struct drs_value properties;
-    int rc = drs_connector_properties(&connector, &w->arena, &properties, w->err);
-    if (rc != 0) {
-        return rc;
+    switch (drs_connector_needs(&connector)) {
+    case DRS_NEEDS_NOTHING:
+    case DRS_NEEDS_OPERATOR: /* drs_prepare_apply checks that */
+        return 0;
+    case DRS_NEEDS_NAME:
+        return check_name(w, spec);
+    case DRS_NEEDS_STREAM:
+        CHASSIS_TRY(drs_connector_properties(&connector, &w->arena, &properties, w->err));
+        return check_stream(w, spec, properties);
+    case DRS_NEEDS_RECORDS:
+        CHASSIS_TRY(drs_connector_properties(&connector, &w->arena, &properties, w->err));
+        return check_records(w, properties);
+    case DRS_NEEDS_UNSTATED:
+        break;
     }
-    struct drs_value topics = drs_value_get(properties, "topics");
-    if (topics.type == DRS_LIST) {
-        return check_topics(w, topics.list);
-    }
-    if (catalyst) {
-        bool source = spec->kind == DRS_KIND_SOURCE;
-        rc = require(w,
-                     (struct access_need){source ? ACCESS_CONSUME_STREAMS : ACCESS_PRODUCE_STREAMS,
-                                          .name = drs_value_get(properties, "stream").text});
-        w->r->reads_streams |= source;
-        return rc == 0 && source ? check_mark(w, spec->name) : rc;
-    }
-    struct drs_value types = drs_value_get(properties, "types");
-    for (size_t i = 0; rc == 0 && types.type == DRS_LIST && i < types.list.count; i++) {
-        rc = require(
-            w, access_need_of_records(false, types.list.items[i].text, chassis_view_str(""), true));
-    }
-    if (rc == 0 && drs_is_true(drs_value_get(properties, "processes"))) {
-        rc = require(w, (struct access_need){ACCESS_FIND_SERVICES, .prefix = true});
-    }
-    return rc;
+    return chassis_error_set(w->err, CHASSIS_PERMISSION_DENIED,
+                             "this node knows no rights for the kind '%s': call as an operator",
+                             connector.kind);
 }
 
 static bool is_in_request(const struct drs_request *r, enum drs_kind kind, struct chassis_view name)

@@ -39,6 +39,7 @@ struct watcher {
     bool joins; /* so its warnings are looked at every second */
     unsigned seconds;
     uint64_t checked; /* the agenda's `resources` at the last check of the access rules */
+    bool checked_strictly;
     struct chassis_buf warnings; /* as last sent */
 };
 
@@ -266,21 +267,26 @@ static void step_fini(struct step *s)
 }
 
 /* After reading and before sending: a source of the query may have been given other inputs, or
- * have found Blueprint's changes in its stream. */
+ * have found Blueprint's changes in its stream. Or the rules may have become strict. */
 static int check_again(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct step *s = data;
     struct watcher *w = s->r->data;
     struct drs_agenda agenda;
     struct drs_resource query;
+    bool strict = drs_needs_source_rights(&s->r->caller);
     int rc = drs_read_agenda(txn, &agenda, err);
-    if (rc != 0 || (agenda.resources == w->checked && !s->r->reads_streams)) {
+    if (rc != 0 ||
+        (agenda.resources == w->checked && strict == w->checked_strictly && !s->r->reads_streams)) {
         return rc;
     }
     rc = drs_read_resource(txn, DRS_KIND_QUERY, chassis_view_str(s->r->name), &s->arena, &query,
                            err);
     rc = rc == 0 ? drs_rules_check(s->r, txn, &query.spec, err) : rc;
-    w->checked = rc == 0 ? agenda.resources : w->checked;
+    if (rc == 0) {
+        w->checked = agenda.resources;
+        w->checked_strictly = strict;
+    }
     return rc;
 }
 

@@ -249,6 +249,24 @@ def the_originals_chassis_gets_urls_of_the_other_nodes_first(running):
               f"the node that answers is the last of {urls}")
 
 
+def the_originals_chassis_keeps_its_first_token(running):
+    node = running.service("blueprint", ["--blueprint.registry.legacy-nonce=FUSE"])
+
+    def life_in_days(nonce):
+        with client(node.address) as c:
+            identity = c.unary(f"{c.SD}/Initialize", sd_pb.InitializeRequest(name="unit", nonce=nonce),
+                               sd_pb.InitializeResponse).process_identity
+            session = Session(c, identity)
+            session.report()
+            session.end()
+        claims = json.loads(base64.urlsafe_b64decode(identity.token.jwt.split(".")[1] + "=="))
+        return (claims["exp"] - claims["iat"]) / 86400
+    check(life_in_days("FUSE") >= 36500, "a token for the legacy nonce outlives its process")
+    check(life_in_days(secrets.token_hex(16)) == 1, "another one lasts a day")
+    dctl(node.address, "access", "enable")
+    check(life_in_days("FUSE") == 1, "and so does every token under access rules")
+
+
 def a_node_without_a_majority_confirms_no_report(running):
     for role in ("follower", "leader"):
         cluster = running.cluster(3)
@@ -432,6 +450,6 @@ main(a_node_without_a_majority_confirms_no_report,
      a_time_to_live_that_is_too_short_for_the_reports_is_refused,
      only_a_process_itself_finalizes, the_originals_chassis_gets_urls_of_the_other_nodes_first,
      a_silent_process_expires_and_comes_back, a_token_is_renewed_and_an_expired_one_refused,
-     a_rotation_shuts_out_the_keys_of_former_members,
+     a_rotation_shuts_out_the_keys_of_former_members, the_originals_chassis_keeps_its_first_token,
      only_the_leader_knows_when_a_process_reported, findings_about_health_are_recorded,
      a_watcher_that_does_not_read_costs_little_and_slows_nobody)

@@ -55,6 +55,7 @@ def drasi_shows_only_what_its_caller_may_read(running):
         p.enable()
     p.ask("ChangeRules", {"bind": [{"role": "reader", "caller": "service:reader"},
                                    {"role": "all", "caller": "anyone"}]})
+    p.change("reader", grant=["CONSUME_STREAMS drasi.rooms"])
     reader = running.add(Caller(process.token))
     manager = drasi.Rest(node, dict([OUTSIDE, ("authorization", f"Bearer {issuer.token('manage')}")]))
 

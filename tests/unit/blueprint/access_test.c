@@ -273,6 +273,9 @@ static void the_advice_gives_no_more_than_was_asked_for(void **state)
         "role grant user.a_b find services -- '-'\\''$(x)*'; bind user.a_b 'user:a b'");
     assert_string_equal(advice("token:t", ACCESS_REGISTER_SERVICES, "s"),
                         "role grant t register services s; bind t token:t; bind t service:s");
+    /* A certificate comes with every call, so the token that others receive gets no role. */
+    assert_string_equal(advice("cert:a", ACCESS_REGISTER_SERVICES, "s"),
+                        "role grant a register services s; bind a cert:a");
 }
 
 static void the_right_expose_is_unknown_beside_an_older_node(void **state)

@@ -433,7 +433,7 @@ static void tokens_are_checked_against_published_keys_and_expire(void **state)
     assert_true(d->key_published);
     char token[CHASSIS_AUTH_TOKEN_MAX];
     struct chassis_auth_claims claims;
-    assert_ok(bp_sd_token_make(d, V("pid"), V("echo"), 7, token, NULL));
+    assert_ok(bp_sd_token_make(d, V("pid"), V("echo"), 7, true, token, NULL));
     assert_ok(bp_sd_token_check(d, token, &claims, NULL));
     assert_string_equal(claims.process, "pid");
     assert_int_equal(claims.incarnation, 7);

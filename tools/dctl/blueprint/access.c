@@ -81,6 +81,21 @@ static struct dctl_node *binding_rows(struct dctl *d, AC(Binding) *const *bindin
 
 /* ---- the mode ---- */
 
+/* Only Drasi and Draco call the services of users. */
+static void warn_of_lent_roles(struct dctl *d, const AC(SetModeResponse) * res)
+{
+    for (size_t i = 0; i < res->n_bindings; i++) {
+        const AC(Binding) *b = res->bindings[i];
+        if ((strcmp(b->role, "draft.drasi") == 0 || strcmp(b->role, "draft.draco") == 0) &&
+            strncmp(b->caller, "service:", strlen("service:")) == 0) {
+            dctl_printf(d->err,
+                        "dctl: warning: every service that %s calls gets its token, and can use "
+                        "the role %s: give it a client certificate, and run this command again\n",
+                        b->caller + strlen("service:"), b->role);
+        }
+    }
+}
+
 static int set_mode(struct dctl *d, enum access_mode mode, struct chassis_error *err)
 {
     static const char *const texts[] = {
@@ -99,6 +114,11 @@ static int set_mode(struct dctl *d, enum access_mode mode, struct chassis_error 
     for (size_t i = 0; i < res->n_bindings && d->format == DCTL_TABLE; i++) {
         dctl_printf(d->out, "bound %s to %s\n", res->bindings[i]->role, res->bindings[i]->caller);
     }
+    dctl_add(map, "unbound", binding_rows(d, res->unbound, res->n_unbound));
+    for (size_t i = 0; i < res->n_unbound && d->format == DCTL_TABLE; i++) {
+        dctl_printf(d->out, "unbound %s from %s\n", res->unbound[i]->role, res->unbound[i]->caller);
+    }
+    warn_of_lent_roles(d, res);
     return dctl_print_or(d, map, "%s", texts[mode]);
 }
 

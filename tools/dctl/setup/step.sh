@@ -242,8 +242,7 @@ end_restore() {
     rm -rf $restoring
 }
 
-# The platform's services are peers, and need no roles. Bound to their tokens, those would go to every
-# service that they call. DNS has no callers' names, so anyone may find services.
+# DNS has no callers' names, so anyone may find services.
 enable_rules() {
     cd /etc/draft/operator
     dctl access role grant draft.unisolated read,write records '*'
@@ -253,9 +252,6 @@ enable_rules() {
     dctl access role grant draft.discovery find services '*'
     dctl access bind draft.discovery anyone
     dctl access enable
-    for service in catalyst fuse draco drasi; do
-        dctl access unbind "draft.$service" "service:$service" || [ $? = 3 ]
-    done
 }
 
 # The mark tells a second run that the first has created the platform, and was interrupted.
