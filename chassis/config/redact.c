@@ -1,7 +1,11 @@
 /* URLs as they may be shown: without their user information (RFC 3986, 3.2.1). */
+#include "config/redact.h"
+
 #include <string.h>
 
 #include <chassis/config.h>
+
+#include "base/host_port.h"
 
 /* Bytes before the first of `stops`. */
 static size_t span(struct chassis_view text, const char *stops)
@@ -68,4 +72,26 @@ void chassis_config_redact_error(struct chassis_error *err)
         chassis_error_set(err, err->code, "%s", (const char *)text.data);
     }
     chassis_buf_fini(&text);
+}
+
+void config_redact_to_origin(struct chassis_view url, struct chassis_buf *out)
+{
+    if (!begins_with_scheme(url)) {
+        chassis_buf_append_str(out, "***");
+        return;
+    }
+    size_t scheme_len = span(url, ":") + strlen("://");
+    struct chassis_view rest = chassis_view(url.data + scheme_len, url.len - scheme_len);
+    size_t authority_len = span(rest, "/?#");
+    const uint8_t *at = memrchr(rest.data, '@', authority_len);
+    const uint8_t *start = at != NULL ? at + 1 : rest.data;
+    struct chassis_view host = chassis_view(start, (size_t)(rest.data + authority_len - start));
+    struct host_port parsed;
+    chassis_buf_append(out, url.data, scheme_len);
+    if (!host_port_split(host, &parsed)) { /* it may be the first part of a password with a slash */
+        chassis_buf_append_str(out, "***");
+        return;
+    }
+    chassis_buf_append_view(out, host);
+    chassis_buf_append_str(out, rest.len > authority_len + 1 ? "/***" : "");
 }

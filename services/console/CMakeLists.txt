@@ -8,7 +8,7 @@ target_link_libraries(draft_console_traces PRIVATE draft_options PUBLIC chassis_
 # A library, so that tests link the very same objects.
 add_library(draft_console_rules STATIC sessions/browser.c sessions/model.c targets/described.c targets/redact.c)
 target_include_directories(draft_console_rules PUBLIC ${PROJECT_SOURCE_DIR}/services)
-target_link_libraries(draft_console_rules PRIVATE draft_options PUBLIC chassis_rpc)
+target_link_libraries(draft_console_rules PRIVATE draft_options PUBLIC chassis_config chassis_rpc)
 
 set(pairs "")
 foreach(folder web login)

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "config/redact.h"
+
 CONFIG_TABLE(cat_push_keys, cat_push_options, CAT_PUSH_KEYS);
 
 int cat_push_load(struct cat_push *push, struct chassis_error *err)
@@ -66,7 +68,7 @@ static void configure(struct cat_pusher *p, const struct cat_group_config *confi
     free(p->authorization);
     p->url = text_of(c->url);
     chassis_buf_clear(&p->shown_url);
-    chassis_config_redact(c->url, &p->shown_url);
+    config_redact_to_origin(c->url, &p->shown_url);
     p->authorization = authorization_of(p->push, c);
     p->structured = c->structured;
     p->own_backoff = config->backoff_ms.n == 0;

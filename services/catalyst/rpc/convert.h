@@ -39,7 +39,9 @@ EV(Stream) * cat_stream_message(struct chassis_arena *arena, const struct cat_st
 /* The controller checks ranges and fills in defaults. `config` NULL: CHASSIS_INVALID_ARGUMENT. */
 int cat_group_config_of(struct chassis_arena *arena, const EV(GroupConfig) * config,
                         struct cat_group_config *ret_config, struct chassis_error *err);
-EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_group_info *info);
+/* Without `shows_url` it has only the scheme, host and port of a webhook. */
+EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_group_info *info,
+                              bool shows_url);
 /* The stored form of a group's filters, and back. */
 struct chassis_view cat_filters_encoded(struct chassis_arena *arena, struct broker_filters filters);
 struct broker_filters cat_filters_decoded(struct chassis_arena *arena, struct chassis_view encoded);

@@ -1,6 +1,7 @@
 /* Consumer groups as messages. */
 #include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/start.h"
+#include "config/redact.h"
 
 enum { FILTER_ARENA_MAX = 4 << 20 };
 
@@ -86,14 +87,19 @@ int cat_group_config_of(struct chassis_arena *arena, const EV(GroupConfig) * con
     return rc;
 }
 
-static EV(Push) * push_message(struct chassis_arena *arena, const struct cat_push_config *push)
+static EV(Push) *
+    push_message(struct chassis_arena *arena, const struct cat_push_config *push, bool shows_url)
 {
     if (push->url.len == 0) {
         return NULL;
     }
     EV(Push) *m = chassis_message_new(arena, &draft__events__v1__push__descriptor);
     struct chassis_buf url = {0};
-    chassis_config_redact(push->url, &url);
+    if (shows_url) {
+        chassis_config_redact(push->url, &url);
+    } else {
+        config_redact_to_origin(push->url, &url);
+    }
     m->url = chassis_arena_text(arena, chassis_buf_view(&url));
     chassis_buf_fini(&url);
     m->structured = push->structured;
@@ -118,7 +124,7 @@ static EV(PushStatus) * push_status(struct chassis_arena *arena, const struct ca
 }
 
 static EV(GroupConfig) *
-    config_message(struct chassis_arena *arena, const struct cat_group_config *c)
+    config_message(struct chassis_arena *arena, const struct cat_group_config *c, bool shows_url)
 {
     EV(GroupConfig) *m = chassis_message_new(arena, &draft__events__v1__group_config__descriptor);
     struct broker_filters filters = cat_filters_decoded(arena, c->filter);
@@ -137,7 +143,7 @@ static EV(GroupConfig) *
     }
     m->ordered_by_key = c->ordered_by_key;
     m->dead_letter_stream = chassis_arena_text(arena, c->dead_letter_stream);
-    m->push = push_message(arena, &c->push);
+    m->push = push_message(arena, &c->push, shows_url);
     m->description = chassis_arena_text(arena, c->description);
     return m;
 }
@@ -154,10 +160,11 @@ static EV(LeaseWait) * lease_wait(struct chassis_arena *arena, const struct cat_
     return m;
 }
 
-EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_group_info *info)
+EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_group_info *info,
+                              bool shows_url)
 {
     EV(Group) *m = chassis_message_new(arena, &draft__events__v1__group__descriptor);
-    m->config = config_message(arena, &info->config);
+    m->config = config_message(arena, &info->config, shows_url);
     m->created_time_ns = (uint64_t)info->created_ns;
     m->ack_floor = info->ack_floor;
     m->next_sequence = info->next_sequence;

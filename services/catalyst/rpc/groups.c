@@ -29,7 +29,8 @@ static void reply_group(void *call, int status, const struct chassis_error *fail
         chassis_call_fail_error(call, status != 0 ? failure : &err);
         return;
     }
-    cat_reply_with(call, cat_group_message(chassis_call_answer_arena(call), &info));
+    cat_reply_with(call,
+                   cat_group_message(chassis_call_answer_arena(call), &info, cat_shows_urls(call)));
 }
 
 static void configure(struct chassis_call *call, const EV(GroupConfig) * wanted,
@@ -96,7 +97,7 @@ static int list_one(void *data, const struct cat_group_info *info)
         return 0;
     }
     struct chassis_arena *arena = chassis_call_answer_arena(page->call);
-    EV(Group) *group = cat_group_message(arena, info);
+    EV(Group) *group = cat_group_message(arena, info, cat_shows_urls(page->call));
     char *token = chassis_arena_printf(arena, "%s/%s", group->config->stream, group->config->name);
     return cat_page_add(page, group, token);
 }

@@ -3,6 +3,7 @@
 #include "base/array.h"
 #include "base/view.h"
 #include "base/wire.h"
+#include "config/redact.h"
 #include "proto/schema.h"
 
 enum { DEPTH_MAX = 128 }; /* nothing that deep has a JSON form */
@@ -19,7 +20,34 @@ static const struct {
     {"core.authentication.basic.v1.Session", FIELD(3) | FIELD(4)}, /* token, refresh_token */
     {"draft.extensions.v1.Execution", FIELD(21)},                  /* token */
     {"draft.extensions.v1.Object", FIELD(10)},                     /* to_upload */
+    {"draft.extensions.v1.Profile", FIELD(11)},                    /* extension_settings */
+    {"draft.extensions.v1.Job", FIELD(24)},                        /* execution_parameters */
 };
+
+/* The fields in which every text that is a URL, at any depth, is cut down to its origin. */
+static const struct {
+    const char *type;
+    uint32_t field;
+} urls[] = {
+    {"draft.events.v1.Push", 1},      /* url */
+    {"draft.queries.v1.Reaction", 5}, /* properties */
+};
+
+static bool holds_urls(struct chassis_view type, uint32_t field)
+{
+    for (size_t i = 0; i < ARRAY_LEN(urls); i++) {
+        if (urls[i].field == field && chassis_view_is(type, urls[i].type)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_url(struct chassis_view text)
+{
+    return chassis_view_starts_with(text, chassis_view_str("http://")) ||
+           chassis_view_starts_with(text, chassis_view_str("https://"));
+}
 
 /* A change event of Blueprint holds the record as JSON. Its attributes name the type. */
 static uint64_t secrets_of_event(struct chassis_view encoded)
@@ -52,6 +80,7 @@ static uint64_t secrets_of(struct chassis_view type, struct chassis_view encoded
 struct shape {
     struct chassis_view name;               /* empty = no message */
     const ProtobufCMessageDescriptor *type; /* may be NULL */
+    bool hides_urls;                        /* it is a part of a field that holds URLs */
 };
 
 static struct shape content_of_any(struct chassis_view encoded,
@@ -62,8 +91,9 @@ static struct shape content_of_any(struct chassis_view encoded,
     for (struct wire_field field; wire_read(&reader, &field);) {
         url = field.number == 1 && field.type == WIRE_BYTES ? field.bytes : url;
     }
-    return url.len != 0 ? (struct shape){schema_type_name(url), schema_type_of_any(types, url)}
-                        : (struct shape){0};
+    return url.len != 0
+               ? (struct shape){schema_type_name(url), .type = schema_type_of_any(types, url)}
+               : (struct shape){0};
 }
 
 static struct shape shape_of_field(const ProtobufCMessageDescriptor *type, uint32_t number)
@@ -71,7 +101,7 @@ static struct shape shape_of_field(const ProtobufCMessageDescriptor *type, uint3
     for (unsigned i = 0; type != NULL && i < type->n_fields; i++) {
         if (type->fields[i].id == number && type->fields[i].type == PROTOBUF_C_TYPE_MESSAGE) {
             const ProtobufCMessageDescriptor *inner = type->fields[i].descriptor;
-            return (struct shape){chassis_view_str(inner->name), inner};
+            return (struct shape){chassis_view_str(inner->name), .type = inner};
         }
     }
     return (struct shape){0};
@@ -96,12 +126,19 @@ static void redact(struct shape shape, struct chassis_view encoded,
         if (field.number < 64 && (hidden & FIELD(field.number)) != 0) {
             continue;
         }
-        if (field.type != WIRE_BYTES || inner.name.len == 0) {
+        inner.hides_urls = shape.hides_urls || holds_urls(shape.name, field.number);
+        bool is_message = inner.name.len != 0;
+        if (field.type != WIRE_BYTES ||
+            !(is_message || (inner.hides_urls && is_url(field.bytes)))) {
             chassis_buf_append(out, p, (size_t)(next - p));
             continue;
         }
         struct chassis_buf part = {0};
-        redact(inner, field.bytes, types, depth + 1, &part);
+        if (is_message) {
+            redact(inner, field.bytes, types, depth + 1, &part);
+        } else {
+            config_redact_to_origin(field.bytes, &part);
+        }
         wire_append_bytes(out, field.number, chassis_buf_view(&part));
         chassis_buf_fini(&part);
     }
@@ -113,5 +150,5 @@ static void redact(struct shape shape, struct chassis_view encoded,
 void console_redact(const ProtobufCMessageDescriptor *type, struct chassis_view encoded,
                     const struct chassis_type_registry *types, struct chassis_buf *out)
 {
-    redact((struct shape){chassis_view_str(type->name), type}, encoded, types, 0, out);
+    redact((struct shape){chassis_view_str(type->name), .type = type}, encoded, types, 0, out);
 }

@@ -1,5 +1,5 @@
-/* What viewers do not see. The console reads with an operator's rights, so it removes keys, tokens
- * and upload addresses from the answers that it passes on to them.
+/* What viewers do not see. The console reads with an operator's rights, so it removes keys, tokens,
+ * upload addresses and the paths of webhooks from the answers that it passes on to them.
  *
  * Threads: any.
  */

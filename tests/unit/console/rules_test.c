@@ -7,6 +7,7 @@
 #include "console/targets/redact.h"
 #include "core/message_broker/actors/v1/actors.pb-c.h"
 #include "core/registry/key_value/v1/key_value.pb-c.h"
+#include "draft/events/v1/events.pb-c.h"
 #include "draft/extensions/v1/extensions.pb-c.h"
 
 #define KEY V("0123456789abcdef0123456789abcdef")
@@ -151,6 +152,24 @@ static void viewers_see_no_keys_and_all_else(void **state)
     assert_contains(shown(event, change_of("shop.v1.Limit")), "the record");
 }
 
+static void viewers_see_only_the_origin_of_a_webhook(void **state)
+{
+    static const char *const rows[][2] = {
+        {"https://h", "https://h"},
+        {"https://h:8443/", "https://h:8443"},
+        {"https://h/key", "https://h/***"},
+        {"https://h?key", "https://h/***"},
+        {"http://[::1]:80#key", "http://[::1]:80/***"},
+        {"https://u:p@ss@h/key@part/more", "https://h/***"},
+        {"https://u:pa/ss@h/", "https://***"},
+    };
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        assert_string_equal(shown(&draft__events__v1__group_config__descriptor,
+                                  test_printf("{'push':{'url':'%s'}}", rows[i][0])),
+                            test_json("{'push':{'url':'%s'}}", rows[i][1]));
+    }
+}
+
 /* Of a list whose record is a Timestamp, or of an unknown type. */
 static int check_record(const char *type, const char *base64)
 {
@@ -185,6 +204,7 @@ int main(void)
         cmocka_unit_test(an_actor_survives_its_header),
         cmocka_unit_test(headers_tell_foreign_pages_and_names),
         cmocka_unit_test(viewers_see_no_keys_and_all_else),
+        cmocka_unit_test(viewers_see_only_the_origin_of_a_webhook),
         cmocka_unit_test(a_field_that_json_would_lose_is_named),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
