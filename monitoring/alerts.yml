@@ -437,6 +437,13 @@ groups:
         annotations:
           summary: "{{ $value }} proxies of the Fuse at {{ $labels.instance }} are out of date."
           description: "dctl proxies list shows which."
+      - alert: DraftProxyDisconnected
+        expr: max without (instance) (fuse_proxies_disconnected) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} Envoys are connected to no Fuse."
+          description: "dctl proxies list shows which. dctl proxies remove forgets one that is gone."
 
   - name: draft-jobs-and-queries
     rules:

@@ -23,12 +23,18 @@ static void quarantine(void *data, const char *group, const char *name, struct c
 static void synced(void *data)
 {
     struct fuse_core *core = data;
-    if (core->rpc.ready || !core->link.was_synced || fuse_lookups_pending(core->lookups)) {
+    if (core->rpc.ready || !core->link.was_synced || !core->envoys.informer.synced ||
+        fuse_lookups_pending(core->lookups)) {
         return;
     }
     fuse_xds_ready(core->xds);
     core->rpc.ready = true;
     core->options.synced(core->options.data);
+}
+
+static bool is_ready(void *data)
+{
+    return ((struct fuse_core *)data)->rpc.ready;
 }
 
 static void revoked(void *data, bool is_revoked)
@@ -126,6 +132,21 @@ static bool lacks_certificate(void *data, const struct fuse_route *route)
         }
     }
     return has_tls;
+}
+
+static void each_disconnected(void *data, fuse_disconnected_cb each, void *each_data)
+{
+    fuse_envoys_each_disconnected(&((struct fuse_core *)data)->envoys, each, each_data);
+}
+
+static void remove_envoy(void *data, const char *id, fuse_store_done_cb done, void *done_data)
+{
+    fuse_envoys_remove(&((struct fuse_core *)data)->envoys, id, done, done_data);
+}
+
+static bool has_envoy(void *data)
+{
+    return ((struct fuse_core *)data)->envoys.known.n != 0;
 }
 
 static void more_follow(void *data, bool more)
@@ -262,6 +283,37 @@ static void open_model(struct fuse_core *core)
     });
 }
 
+static void follow_blueprint(struct fuse_core *core)
+{
+    const struct fuse_core_options *options = &core->options;
+    core->link = (struct fuse_link){
+        .client = options->blueprint,
+        .loop = options->loop,
+        .log = options->log,
+        .model = core->model,
+        .store = &core->store.store,
+        .quarantine = quarantine,
+        .synced = synced,
+        .revoked = revoked,
+        .data = core,
+        .address = {.self = options->self, .data = options->data},
+    };
+    fuse_link_start(&core->link);
+    core->envoys = (struct fuse_envoys){
+        .model = core->model,
+        .proxies = &core->proxies,
+        .self = options->self,
+        .self_data = options->data,
+        .wall_ns = options->wall_ns,
+        .synced = synced,
+        .is_ready = is_ready,
+        .data = core,
+    };
+    fuse_envoys_start(&core->envoys, (struct informer_options){.client = options->blueprint,
+                                                               .executor = options->loop,
+                                                               .log = options->log});
+}
+
 void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *options)
 {
     *core = (struct fuse_core){.options = *options};
@@ -302,24 +354,15 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .arrival = arrival,
         .tls_listener = tls_listener,
         .lacks_certificate = lacks_certificate,
+        .each_disconnected = each_disconnected,
+        .remove_envoy = remove_envoy,
+        .has_envoy = has_envoy,
         .more_follow = more_follow,
         .data = core,
     };
     fuse_rpc_init(&core->rpc);
     open_metrics(core);
-    core->link = (struct fuse_link){
-        .client = options->blueprint,
-        .loop = options->loop,
-        .log = options->log,
-        .model = core->model,
-        .store = &core->store.store,
-        .quarantine = quarantine,
-        .synced = synced,
-        .revoked = revoked,
-        .data = core,
-        .address = {.self = options->self, .data = options->data},
-    };
-    fuse_link_start(&core->link);
+    follow_blueprint(core);
 }
 
 static void on_store_idle(void *data)
@@ -336,6 +379,7 @@ void fuse_core_stop(struct fuse_core *core, void (*stopped)(void *data), void *d
 {
     core->stopped = stopped;
     core->stopped_data = data;
+    fuse_envoys_stop(&core->envoys);
     fuse_link_stop(&core->link);
     fuse_lookups_stop(core->lookups);
     chassis_cancel(core->options.loop, &core->measure);

@@ -9,6 +9,7 @@
 
 #include <chassis/chassis.h>
 
+#include "fuse/blueprint/envoys.h"
 #include "fuse/blueprint/link.h"
 #include "fuse/blueprint/store.h"
 #include "fuse/control_plane/rpc/rpc.h"
@@ -45,6 +46,7 @@ struct fuse_core {
     struct fuse_blueprint_store store;
     struct fuse_controller *controller;
     struct fuse_proxies proxies;
+    struct fuse_envoys envoys;
     struct fuse_link link;
     struct fuse_rpc rpc;
     struct fuse_xds *xds;

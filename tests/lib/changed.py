@@ -67,7 +67,7 @@ TESTS_OF = {
     r"tools/dctl/blueprint/": r"^blueprint/|deployed_programs|other_languages",
     r"tools/dctl/catalyst/": r"dctl_events|sites_guide|site_mistakes",
     r"tools/dctl/cluster/": r"^cluster/|catalyst_(cluster|recover|repair)",
-    r"tools/dctl/fuse/": r"fuse/(routes|front_door|foreign_envoy)",
+    r"tools/dctl/fuse/": r"fuse/(routes|front_door|foreign_envoy|known_envoys)",
     r"tools/dctl/draco/": r"draco_(commands|guide|stores)",
     r"tools/dctl/drasi/": r"drasi_(connectors|jobs)",
     r"proto/envoy/": r"xds_protos|^fuse/(xds|fuse_resources)",

@@ -85,7 +85,7 @@ SHAPES = {
     "draco": (r"(rpc|rest|agents)/", r"(adapters|hooks|http_json|io|json|objects)/"),
     "drasi": (r"rpc/", r"(connectors|formats)/"),
     "fuse": (r"control_plane/rpc/|xds/rpc\w*\.[ch]$",
-             r"xds/|control_plane/(convert/|proxies\.[ch]$)|local_haproxy\.c$"),
+             r"xds/|control_plane/(convert/|proxies\.[ch]$)|blueprint/envoys\.[ch]$|local_haproxy\.c$"),
 }
 WIRING = re.compile(r"services/(\w+/main\.c|fuse/core\.[ch]|catalyst/term\.[ch])$")
 CALL = re.compile(r"\bstruct chassis_call\b|\bchassis_call_\w+\(")

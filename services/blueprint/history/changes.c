@@ -145,6 +145,7 @@ static bool is_platform_record(const struct bp_change *c)
         {BP_KV_VALUE_KIND, "fuse_address"},
         {"type.googleapis.com/draft.routing.v1.RouteVersion", NULL},
         {"type.googleapis.com/draft.routing.v1.Quarantine", NULL},
+        {"type.googleapis.com/draft.routing.v1.KnownEnvoy", NULL},
         {"type.googleapis.com/draft.fuse.Acme", NULL},
         {"type.googleapis.com/draft.access.v1.Denial", NULL},
         {"type.googleapis.com/draft.machines.v1.Notifications", NULL},

@@ -270,7 +270,8 @@ static void ask_certificates(struct survey_round *r)
 
 static struct survey_proxy proxy_of(const RT(Proxy) * p)
 {
-    struct survey_proxy proxy = {.id = p->id, .refusal = ""};
+    struct survey_proxy proxy = {
+        .id = p->id, .refusal = "", .disconnected_ns = survey_time_ns(p->disconnected_time)};
     for (size_t i = 0; i < p->n_resources; i++) {
         const RT(ProxyResources) *resources = p->resources[i];
         uint64_t sent_ns = survey_time_ns(resources->sent_time);
@@ -284,7 +285,18 @@ static struct survey_proxy proxy_of(const RT(Proxy) * p)
     return proxy;
 }
 
-/* Each Fuse has proxies of its own. */
+static bool has_disconnected(const struct chassis_buf *list, const char *id)
+{
+    const struct survey_proxy *proxies = (const void *)list->data;
+    for (size_t i = 0; i < list->len / sizeof *proxies; i++) {
+        if (proxies[i].disconnected_ns != 0 && strcmp(proxies[i].id, id) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Each Fuse has proxies of its own, and lists all disconnected Envoys. */
 static void ask_proxies(struct survey_round *r)
 {
     RT(ListProxiesRequest) req = DRAFT__ROUTING__V1__LIST_PROXIES_REQUEST__INIT;
@@ -304,7 +316,7 @@ static void ask_proxies(struct survey_round *r)
     for (size_t i = 0; i < n; i++) {
         const RT(ListProxiesResponse) *res = survey_round_answer(r, &q[i], SURVEY_FUSE, "proxies");
         for (size_t k = 0; res != NULL && k < res->n_proxies; k++) {
-            if (!res->proxies[k]->in_sync) {
+            if (!res->proxies[k]->in_sync && !has_disconnected(&list, res->proxies[k]->id)) {
                 struct survey_proxy proxy = proxy_of(res->proxies[k]);
                 chassis_buf_append(&list, &proxy, sizeof proxy);
             }

@@ -122,7 +122,8 @@ struct survey_departure {
 
 struct survey_proxy {
     const char *id, *refusal;
-    uint64_t sent_ns; /* of the oldest change that it has not acknowledged */
+    uint64_t sent_ns;         /* of the oldest change that it has not acknowledged */
+    uint64_t disconnected_ns; /* since when this Envoy is connected to no Fuse; 0 = it is */
 };
 
 /* An automatic certificate of Fuse that cannot be obtained or renewed. */

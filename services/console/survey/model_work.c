@@ -183,8 +183,29 @@ static void judge_route(struct judge *j, const struct survey_report *report,
     }
 }
 
+static void judge_disconnected_proxy(struct judge *j, const struct survey_proxy *p)
+{
+    if (judge_age_ns(j, p->disconnected_ns) < OUT_OF_DATE_NS) {
+        return;
+    }
+    judge_add(j, (struct survey_finding){
+                     .id = JUDGE_TEXT(j, "proxy-disconnected/%s", p->id),
+                     .error = true,
+                     .text = JUDGE_TEXT(j, "Envoy %s is connected to no Fuse", p->id),
+                     .reason = "it is down, or it serves old routes without their new guards",
+                     .since_ns = p->disconnected_ns,
+                     .address = "#/routes",
+                     .command = JUDGE_TEXT(j, "dctl proxies get %s", judge_operand(j, p->id)),
+                     .advice = "Start it, or read its log. If it is gone for good, run dctl "
+                               "proxies remove."});
+}
+
 static void judge_proxy(struct judge *j, const struct survey_proxy *p)
 {
+    if (p->disconnected_ns != 0) {
+        judge_disconnected_proxy(j, p);
+        return;
+    }
     if (p->sent_ns == 0 || judge_age_ns(j, p->sent_ns) < OUT_OF_DATE_NS) {
         return;
     }

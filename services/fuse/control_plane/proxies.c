@@ -30,7 +30,8 @@ static void look(struct fuse_proxies *proxies)
     proxies->round++;
     chassis_list_foreach (it, &proxies->all) {
         struct fuse_proxy *proxy = chassis_list_entry(it, struct fuse_proxy, link);
-        if (proxy->ops->settled(proxy)) {
+        if (proxy->ops->settled(proxy) ||
+            (proxy->ops->is_stalled != NULL && proxy->ops->is_stalled(proxy))) {
             proxy->settled_at = proxies->round;
         }
         oldest = proxy->settled_at < oldest ? proxy->settled_at : oldest;
@@ -116,11 +117,29 @@ void fuse_proxies_add(struct fuse_proxies *proxies, struct fuse_proxy *proxy, co
     proxies->n++;
 }
 
+static void report_envoys(struct fuse_proxies *proxies)
+{
+    if (proxies->envoys_changed != NULL) {
+        proxies->envoys_changed(proxies->envoys_data);
+    }
+}
+
+void fuse_proxies_note_envoy(struct fuse_proxies *proxies, struct fuse_proxy *proxy,
+                             const struct fuse_envoy *envoy)
+{
+    CHASSIS_ASSERT(proxy->envoy == NULL);
+    proxy->envoy = envoy;
+    report_envoys(proxies);
+}
+
 void fuse_proxies_remove(struct fuse_proxies *proxies, struct fuse_proxy *proxy)
 {
     CHASSIS_ASSERT(proxies->n > 0);
     chassis_list_remove(&proxy->link);
     proxies->n--;
+    if (proxy->envoy != NULL) {
+        report_envoys(proxies);
+    }
     fuse_proxies_moved(proxies);
 }
 

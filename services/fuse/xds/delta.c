@@ -112,6 +112,7 @@ static int on_request(struct fuse_xds_session *session, const void *message,
             fuse_session_follow_clusters(session);
         }
     }
+    fuse_subscription_settle_if_empty(sub);
     fuse_session_wake(session);
     return rc;
 }

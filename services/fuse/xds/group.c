@@ -311,7 +311,7 @@ void fuse_group_touch_statics(struct fuse_group *group)
     }
 }
 
-bool fuse_group_is_stale(const struct fuse_group *group)
+static bool is_stale(const struct fuse_group *group)
 {
     bool stale = !chassis_list_empty(&group->stale);
     for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
@@ -426,7 +426,7 @@ static bool any_wild_can_take(const struct fuse_wildcard *wildcard)
 
 void fuse_group_can_take(struct fuse_group *group)
 {
-    if (fuse_group_is_stale(group)) {
+    if (is_stale(group)) {
         fuse_group_wake(group);
     }
 }

@@ -103,7 +103,6 @@ void fuse_group_refresh(struct fuse_group *group);
 void fuse_group_can_take(struct fuse_group *group);
 /* Schedules the group's work for the end of the loop iteration. */
 void fuse_group_wake(struct fuse_group *group);
-bool fuse_group_is_stale(const struct fuse_group *group);
 
 struct fuse_slot *fuse_slot_find(const struct fuse_group *group, enum fuse_type type,
                                  const char *name);

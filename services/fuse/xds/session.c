@@ -38,6 +38,7 @@ static char *user_agent_of(const Envoy__Config__Core__V3__Node *node)
     return chassis_base_strdup(text);
 }
 
+/* True if the node has a provider of certificates. */
 static bool has_provider(const Envoy__Config__Core__V3__Node *node)
 {
     for (size_t i = 0; node->metadata != NULL && i < node->metadata->n_fields; i++) {
@@ -69,21 +70,39 @@ static int identify(struct fuse_xds_session *session, const Envoy__Config__Core_
     session->group->n_sessions++;
     chassis_list_append(&session->group->sessions, &session->group_link);
     session->user_agent = user_agent_of(node);
-    session->fears_ring_hash =
-        fuse_workaround_fears_ring_hash(node->user_agent_name, version_of(node));
-    session->has_provider = has_provider(node);
+    session->proxy.is_grpc = strncmp(node->user_agent_name, "gRPC", 4) == 0;
+    session->trim = (struct fuse_trim){
+        .ring_hash = fuse_workaround_fears_ring_hash(node->user_agent_name, version_of(node)),
+        .provider = !has_provider(node),
+        .socket_matches = session->proxy.is_grpc,
+    };
     session->follows_servers = strcmp(node->user_agent_name, "envoy") == 0;
     if (session->fetching) {
         return 0;
     }
     fuse_proxies_add(xds->options.proxies, &session->proxy,
                      node->id[0] != '\0' ? node->id : session->address);
+    session->node_id = chassis_base_strdup(
+        node->id[0] != '\0' && strlen(node->id) < sizeof session->proxy.id ? node->id
+                                                                           : session->proxy.id);
     chassis_log_info(xds->options.log, "a proxy asks", chassis_f_str("proxy", session->proxy.id),
                      chassis_f_str("group", session->group->name),
                      chassis_f_str("agent", session->user_agent),
                      chassis_f_str("address", session->address),
                      chassis_f_str("protocol", session->protocol->name));
     return 0;
+}
+
+/* An Envoy that takes listeners or routes serves on when its stream ends, so Fuse remembers it. */
+static void note_envoy(struct fuse_xds_session *session, enum fuse_type type)
+{
+    if (!session->follows_servers || session->fetching || session->proxy.envoy != NULL ||
+        (type != FUSE_LISTENER && type != FUSE_ROUTES)) {
+        return;
+    }
+    session->envoy = (struct fuse_envoy){session->node_id, session->group->name,
+                                         session->user_agent, session->address};
+    fuse_proxies_note_envoy(session->xds->options.proxies, &session->proxy, &session->envoy);
 }
 
 /* ---- requests: common to both protocols ---- */
@@ -130,6 +149,7 @@ struct fuse_subscription *fuse_session_subscription(struct fuse_xds_session *ses
     }
     if (session->subs[type] == NULL) {
         session->subs[type] = fuse_subscription_new(session, type);
+        note_envoy(session, type);
         if (type == FUSE_SECRET && !session->private_stream) {
             chassis_log_warn(session->xds->options.log,
                              "secrets are not sent over a stream that others can read: use TLS",
@@ -235,6 +255,7 @@ void fuse_xds_close(struct fuse_xds_session *session)
     chassis_buf_fini(&session->waiting);
     free(session->address);
     free(session->user_agent);
+    free(session->node_id);
     free(session);
 }
 

@@ -19,6 +19,7 @@
 #include "envoy/service/discovery/v3/discovery.pb-c.h"
 #include "fuse/control_plane/contract.h"
 #include "fuse/xds/group.h"
+#include "fuse/xds/resources/workaround.h"
 #include "fuse/xds/server.h"
 
 enum {
@@ -81,7 +82,9 @@ struct fuse_subscription {
     uint64_t sent_ns;
     int64_t sent_time_ns, accepted_time_ns, refused_time_ns;
     uint64_t lag_us, nacks;
-    char *words; /* error text of the last NACK */
+    struct chassis_timer reoffer; /* of refused listeners */
+    unsigned reoffers;            /* since the last ACK */
+    char *words;                  /* error text of the last NACK */
 };
 
 struct fuse_protocol_ops {
@@ -106,12 +109,13 @@ struct fuse_xds_session {
     uint64_t serial;
     int64_t connected_ns;
     struct chassis_buf waiting; /* requests from before the server was ready */
-    char *address, *user_agent;
+    char *address, *user_agent, *node_id;
+    struct fuse_envoy envoy;
     enum fuse_type only;
+    struct fuse_trim trim;
     size_t bytes; /* of items */
-    bool private_stream, follows_servers, fears_ring_hash, blocked, failed, queued;
-    bool has_provider; /* of certificates, by its node's metadata "draft.tls" */
-    bool fetching;     /* answered once, not remembered */
+    bool private_stream, follows_servers, blocked, failed, queued;
+    bool fetching; /* answered once, not remembered */
 };
 
 /* True if every response carries everything that is subscribed. */
@@ -164,6 +168,9 @@ int fuse_subscribe(struct fuse_subscription *sub, const char *name, uint32_t fla
 void fuse_unsubscribe(struct fuse_item *item);
 void fuse_subscription_set_wildcard(struct fuse_subscription *sub, bool wildcard);
 void fuse_subscription_accepted(struct fuse_subscription *sub);
+/* Call after a request. A client need not answer a response once it wants nothing of that type, and
+ * grpc-java does not. */
+void fuse_subscription_settle_if_empty(struct fuse_subscription *sub);
 void fuse_subscription_refused(struct fuse_subscription *sub, const char *words);
 /* Records that the client already has the content with hash `sent`. */
 void fuse_item_has(struct fuse_item *item, uint64_t sent);

@@ -124,6 +124,7 @@ static int on_request(struct fuse_xds_session *session, const void *message,
     } else if (answers && sub->outstanding) {
         fuse_subscription_answered(sub, request->error_detail);
     }
+    fuse_subscription_settle_if_empty(sub);
     fuse_session_wake(session);
     return 0;
 }

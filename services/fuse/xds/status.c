@@ -40,16 +40,60 @@ describe_subscription(const struct fuse_subscription *sub, struct chassis_arena 
     return out;
 }
 
+/* True if a resource of this session awaits its rebuild. Those that only others subscribe to may
+ * wait for long, because of a client that does not answer. */
+static bool awaits_rebuild(const struct fuse_xds_session *session)
+{
+    const struct fuse_group *group = session->group;
+    for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
+        const struct fuse_subscription *sub = session->subs[type];
+        if (sub != NULL && sub->wildcard && group->wildcards[type].dirty) {
+            return true;
+        }
+    }
+    chassis_list_foreach (link, &group->stale) {
+        const struct fuse_slot *slot = chassis_list_entry(link, struct fuse_slot, stale);
+        const struct fuse_subscription *sub = session->subs[slot->type];
+        if (sub != NULL && fuse_subscription_find(sub, slot->name) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_stalled(struct fuse_proxy *proxy)
+{
+    enum { STALLED_MS = 1000 }; /* as long as a process that stops waits by default */
+    const struct fuse_xds_session *session =
+        chassis_container_of(proxy, struct fuse_xds_session, proxy);
+    for (unsigned type = 0; proxy->is_grpc && type < FUSE_N_TYPES; type++) {
+        const struct fuse_subscription *sub = session->subs[type];
+        if (sub != NULL && sub->outstanding &&
+            fuse_xds_now_ns(session->xds) - sub->sent_ns >= STALLED_MS * CHASSIS_NS_PER_MS) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool settled(struct fuse_proxy *proxy)
 {
     const struct fuse_xds_session *session =
         chassis_container_of(proxy, struct fuse_xds_session, proxy);
-    bool done = session->waiting.len == 0 && !fuse_group_is_stale(session->group);
+    bool done = session->waiting.len == 0 && !awaits_rebuild(session);
     for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
         done = done &&
                (session->subs[type] == NULL || fuse_subscription_is_settled(session->subs[type]));
     }
     return done;
+}
+
+/* An Envoy that has connected again may confirm its listeners before it asks for their routes. */
+static bool lacks_routes(const struct fuse_xds_session *session)
+{
+    const struct fuse_subscription *listeners = session->subs[FUSE_LISTENER];
+    return session->follows_servers && session->only == FUSE_N_TYPES && listeners != NULL &&
+           listeners->items.n != 0 && session->subs[FUSE_ROUTES] == NULL;
 }
 
 static void describe(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
@@ -63,7 +107,7 @@ static void describe(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
     out->address = text(arena, session->address);
     out->protocol = text(arena, session->protocol->name);
     out->connected_time = chassis_timestamp(arena, session->connected_ns);
-    out->in_sync = settled(proxy);
+    out->in_sync = settled(proxy) && !lacks_routes(session);
     out->resources = chassis_arena_alloc(arena, FUSE_N_TYPES * sizeof *out->resources);
     for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
         if (session->subs[type] != NULL) {
@@ -73,4 +117,5 @@ static void describe(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
     }
 }
 
-const struct fuse_proxy_ops fuse_session_proxy_ops = {.describe = describe, .settled = settled};
+const struct fuse_proxy_ops fuse_session_proxy_ops = {
+    .describe = describe, .settled = settled, .is_stalled = is_stalled};

@@ -32,7 +32,7 @@ struct chassis_view fuse_item_any(const struct fuse_item *item, struct chassis_b
     const uint8_t *middle = wire_next(any.data, wire_end(any), &url);
     const uint8_t *end = wire_next(middle, wire_end(any), &value);
     CHASSIS_ASSERT(end == wire_end(any)); /* group.c made it */
-    fuse_workaround_trim(value.bytes, session->fears_ring_hash, !session->has_provider, &cluster);
+    fuse_workaround_trim(value.bytes, session->trim, &cluster);
     chassis_buf_append(room, any.data, (size_t)(middle - any.data));
     wire_append_bytes(room, 2, chassis_buf_view(&cluster));
     chassis_buf_fini(&cluster);
@@ -162,6 +162,28 @@ static void forget_refusal(struct fuse_subscription *sub)
     sub->nack_pending = false;
 }
 
+static void on_reoffer(struct chassis_timer *timer)
+{
+    struct fuse_subscription *sub = chassis_container_of(timer, struct fuse_subscription, reoffer);
+    if (!sub->outstanding && !chassis_list_empty(&sub->refused)) {
+        sub->reoffers++;
+        forget_refusal(sub);
+    }
+}
+
+/* Envoy refuses a listener whose port is taken, and does not try again by itself. */
+static void schedule_reoffer(struct fuse_subscription *sub)
+{
+    enum { FIRST_MS = 2000, DOUBLINGS_MAX = 3 };
+    struct chassis_executor *loop = sub->session->xds->options.loop;
+    if (sub->type != FUSE_LISTENER || !sub->session->follows_servers) {
+        return;
+    }
+    unsigned doublings = sub->reoffers < DOUBLINGS_MAX ? sub->reoffers : DOUBLINGS_MAX;
+    chassis_cancel(loop, &sub->reoffer);
+    chassis_post_after(loop, &sub->reoffer, (FIRST_MS * CHASSIS_NS_PER_MS) << doublings);
+}
+
 void fuse_item_touch(struct fuse_item *item)
 {
     struct fuse_subscription *sub = item->sub;
@@ -224,6 +246,7 @@ struct fuse_subscription *fuse_subscription_new(struct fuse_xds_session *session
     struct fuse_subscription *sub = chassis_base_zalloc(sizeof *sub);
     sub->session = session;
     sub->type = type;
+    sub->reoffer.run = on_reoffer;
     chassis_list_init(&sub->additions);
     chassis_list_init(&sub->removals);
     chassis_list_init(&sub->flight);
@@ -256,6 +279,7 @@ static void item_free(struct fuse_item *item)
 
 void fuse_subscription_free(struct fuse_subscription *sub)
 {
+    chassis_cancel(sub->session->xds->options.loop, &sub->reoffer);
     fuse_nack_gone(sub);
     if (sub->wildcard) {
         fuse_wildcard_leave(sub->session->group, sub);
@@ -466,7 +490,9 @@ void fuse_subscription_commit(struct fuse_subscription *sub)
     sub->outstanding = true;
     sub->sent = sub->has;
     sub->sent_ns = fuse_xds_now_ns(xds);
-    sub->sent_time_ns = fuse_xds_wall_ns(xds);
+    if (sub->reoffers == 0) { /* reports count from the first offer */
+        sub->sent_time_ns = fuse_xds_wall_ns(xds);
+    }
 }
 
 void fuse_subscription_accepted(struct fuse_subscription *sub)
@@ -474,6 +500,7 @@ void fuse_subscription_accepted(struct fuse_subscription *sub)
     struct fuse_xds *xds = sub->session->xds;
     uint64_t lag_ns = fuse_xds_now_ns(xds) - sub->sent_ns;
     sub->outstanding = sub->rejects_all = false;
+    sub->reoffers = 0;
     fuse_group_can_take(sub->session->group);
     sub->accepted = sub->sent;
     sub->accepted_time_ns = fuse_xds_wall_ns(xds);
@@ -486,6 +513,18 @@ void fuse_subscription_accepted(struct fuse_subscription *sub)
         item->flags &= ~(uint32_t)FUSE_ITEM_IN_FLIGHT;
     }
     fuse_session_wake(sub->session);
+}
+
+void fuse_subscription_settle_if_empty(struct fuse_subscription *sub)
+{
+    if (sub->wildcard || sub->items.n != 0 || !sub->outstanding) {
+        return;
+    }
+    CHASSIS_ASSERT(chassis_list_empty(&sub->flight));
+    sub->outstanding = false;
+    sub->accepted = sub->sent;
+    fuse_nack_gone(sub);
+    fuse_group_can_take(sub->session->group);
 }
 
 /* Copies at most FUSE_NACK_MAX bytes, without control characters or partial characters. */
@@ -517,6 +556,7 @@ void fuse_subscription_refused(struct fuse_subscription *sub, const char *words)
     free(sub->words);
     sub->words = clean_words(words);
     sub->nack_pending = true;
+    schedule_reoffer(sub);
     chassis_counter_add(xds->metrics.nacks[sub->type], 1);
     chassis_list_foreach_safe (link, &sub->flight) {
         struct fuse_item *item = chassis_list_entry(link, struct fuse_item, flight);

@@ -186,6 +186,7 @@ ROWS = [
     Row("NodeRepaired", NODE, {"chassis_data_lost_timestamp_seconds": (1, 0)}),
     Row("RouteQuarantined", SERVICE, {"fuse_xds_quarantines": (1, BLIP)}),
     Row("ProxyBehind", NODE, {"fuse_proxies_behind": (1, BLIP)}),
+    Row("ProxyDisconnected", SERVICE, {"fuse_proxies_disconnected": (1, BLIP)}),
     Row("DeadExecutions", SERVICE, {"draco_dead_total": (ONCE, 3)}),
     Row("ExecutionsWaiting", {**SERVICE, "extension": "pdf"},
         {WAIT: "0+60x20", RUNNING: (0, 1), PAUSED: 0, ATTEMPTS: 7}),

@@ -391,6 +391,16 @@ def a_fuse_without_the_route_is_named(running):
           "without any Fuse the release fails")
 
 
+def the_gate_says_that_it_does_not_see_envoy(running):
+    web = Web(running, registers=True)
+    running.member("fuse", web.cluster)
+    web.ok("kv", "set", "0123456789abcdef", '{"id": "edge", "group": "envoy", "user_agent": "envoy 1.40.0"}',
+           "--type=draft.routing.v1.KnownEnvoy")
+    wait_for("the Envoy", lambda: "edge" in dctl(None, "proxies", "list", env={"DRAFT_ENDPOINT": web.at}).out)
+    said = web.release("--without-fuse=edge", script=SERVER, route="/")
+    check(re.search("warning +the gate does not see .* Envoy edge", said), "the warning names it")
+
+
 def a_forgotten_fuse_is_missed(running):
     def add(*words):
         return dctl(None, "routes", "add", "api", "--path=/v1", "--service=api", *words,
@@ -479,4 +489,4 @@ main(an_emptied_directory_stops_a_boot, a_byte_order_mark_in_a_secret_is_reporte
      a_secret_is_generated_once, a_fuse_without_the_route_is_named, a_pull_closes_only_with_isolate,
      a_single_writer_stops_before_the_migration, data_in_home_are_named, a_stop_without_overlap_is_short,
      only_the_members_are_trusted_proxies, a_forgotten_fuse_is_missed, a_hanging_migration_names_its_end,
-     a_program_that_lacks_a_member_is_named)
+     a_program_that_lacks_a_member_is_named, the_gate_says_that_it_does_not_see_envoy)

@@ -10,8 +10,9 @@ from pathlib import Path
 
 os.environ["DRAFT_TEST_PROXY"] = "envoy"
 import lib  # noqa: E402,F401
+from certificates import Authority, Files  # noqa: E402
 from door import Door, Web  # noqa: E402
-from e2e import check, client, dctl_ok, grpc, main, processes, run, wait_for  # noqa: E402
+from e2e import check, client, dctl, dctl_ok, grpc, main, processes, run, wait_for  # noqa: E402
 from proxy import ENVOY_PROGRAM  # noqa: E402
 from routing import add_route  # noqa: E402
 from traffic import Traffic, by_grpc, by_http  # noqa: E402
@@ -53,6 +54,56 @@ def check_project(running, text, bootstrap, path):
     wait_for("the project's Fuse", lambda: run(["sh", "-c", script], env=env, cwd=folder).code == 0, 90, 0.3)
     check(re.search(rf'"port_value": *{fuse}\b', (folder / "envoy.json").read_text()), "Fuse's port is fixed")
     check("haproxy" not in run(["dctl", "proxies", "list"], env=env, cwd=folder).out, "no HAProxy runs")
+
+
+def the_guides_recipe_for_production(running):
+    """The test's authority stands in for `dctl machine certificate`. Paths and ports are replaced."""
+    folder, (port, local) = running.directory("production"), processes.free_ports(2)
+    text = Path(processes.SOURCE, "docs/guide/envoy.md").read_text(encoding="utf-8").split("## In prod")[1]
+    authority = Authority(folder)
+    for old, new in (("/usr/local/bin/envoy", ENVOY_PROGRAM), ("/etc/envoy/envoy", f"{folder}/edge1/envoy"),
+                     ("/etc/envoy", authority.directory), ("/etc/draft/edge", authority.directory),
+                     ("0.0.0.0:443", f"127.0.0.1:{port}"), ("18090", str(local))):
+        text = text.replace(old, new)
+    blocks = dict(re.findall(r"```(\w+)\n(.*?)```", text, re.S))
+    for name in (*re.findall(r"dctl machine certificate (\w+)", text), "site"):
+        authority.issue(name, "IP:127.0.0.1")
+    Path(folder, "edge1").mkdir()
+    Path(folder, "fuse.yaml").write_text(blocks["yaml"], encoding="utf-8")
+    flags = [*Files(folder, "machine", authority, "draft-machine").flags(),
+             *(f"--service.network.{key}" for key in ("tls.client_required=true", "operators=ops",
+                                                      "peers=draft-machine", "operator_loopback=never"))]
+    blueprint = running.add(processes.service("blueprint", flags)).spawn().listening()
+    flags.append(f"--service.entrypoint=https://{blueprint.address}")
+    running.add(processes.service("echo", flags)).spawn()
+    running.add(processes.service("fuse", [*flags, f"--config={folder}/fuse.yaml", "--fuse.haproxy.stop",
+                                           "--fuse.listener.port=0"])).spawn()
+    script = f'dctl() {{ {processes.BIN}/dctl "$@" {" ".join(authority.client("ops"))}; }}\n'
+    options = {"env": {"DRAFT_ENDPOINT": blueprint.address}, "cwd": folder}
+    wait_for("echo's routes", lambda: "echo" in run(["sh", "-c", f"{script}dctl routes list"], **options).out,
+             90, 0.3)
+    done = run(["sh", "-ec", f"{script}dctl access enable\n{blocks['sh']}"], **options)
+    check(done.code == 0, f"the commands of step 2: {done.err}")
+    command = re.search("ExecStart=(.*)", blocks["ini"])[1].split()
+    running.add(processes.Server([*command, "--concurrency", "1"], cwd=folder, log=f"{folder}/envoy.log"))
+    curl = ["curl", "-s", "--cacert", authority.ca, "--json", '{"input":"hi"}',
+            f"https://127.0.0.1:{port}/examples.echo.v1.EchoService/Speak"]
+    wait_for("an answer through Envoy", lambda: '"output":"hi"' in run(curl).out, 90, 0.3)
+
+
+def a_listener_opens_when_its_port_is_free_and_a_dead_envoy_is_missed(running):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port, cluster = taken.getsockname()[1], running.cluster(1)
+        fuse = running.member("fuse", cluster, [f"--fuse.listener.port={port}"])
+        file = Path(running.directory("envoy"), "envoy.json")
+        file.write_text(dctl_ok(fuse.address, "proxies", "bootstrap", "envoy", "--id=edge").out)
+        envoy = running.add(processes.Server(
+            [ENVOY_PROGRAM, "-c", str(file), "--concurrency", "1", "--disable-hot-restart"],
+            cwd=file.parent, log=f"{file}.log"))
+        wait_for("its refusal", lambda: "cannot bind" in dctl(fuse.address, "proxies", "get", "edge").out, 90)
+    wait_for("an answer at the port", lambda: processes.http(f"http://127.0.0.1:{port}/")[0] == 404, 90, 0.2)
+    envoy.stop()
+    wait_for("Fuse to miss it", lambda: "disconnected" in dctl_ok(fuse.address, "proxies", "list").out, 60)
 
 
 def a_refused_route_is_quarantined(running):
@@ -146,5 +197,7 @@ def the_access_log_goes_to_a_file_or_a_socket(running):
     wait_for("the line in the file", lambda: '"/b"' in file.read_text(), 60)
 
 
-main(the_guide, a_refused_route_is_quarantined, clusters_come_and_go_under_traffic,
+main(the_guide, the_guides_recipe_for_production,
+     a_listener_opens_when_its_port_is_free_and_a_dead_envoy_is_missed,
+     a_refused_route_is_quarantined, clusters_come_and_go_under_traffic,
      mirrors_and_a_server_of_grpc_come_by_delta_xds, the_access_log_goes_to_a_file_or_a_socket)

@@ -5,9 +5,9 @@ import re
 import socket
 import socketserver
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from http.client import HTTPConnection
 from pathlib import Path
 
 os.environ["DRAFT_TEST_PROXY"] = "envoy"
@@ -21,10 +21,10 @@ CHUNK = bytes(1 << 16)
 
 
 class Files:
-    """Serves /endless, and /drip, which takes 2 s. `sent` counts the chunks of each download."""
+    """Serves /endless, and /drip, whose body waits for `go`. `sent` counts the chunks of each download."""
 
     def __init__(self):
-        self.sent = sent = {}
+        self.sent, self.go = sent, go = {}, threading.Event()
 
         class Handler(socketserver.StreamRequestHandler):
             def handle(self):
@@ -35,9 +35,8 @@ class Files:
                 while path == b"/endless":
                     self.wfile.write(CHUNK)
                     sent[self] = sent.get(self, 0) + 1
-                for _ in range(20):
-                    self.wfile.write(b".")
-                    time.sleep(0.1)
+                go.wait()
+                self.wfile.write(b"the end")
 
         self.server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler, False)
         self.server.daemon_threads, self.server.request_queue_size = True, 256
@@ -140,9 +139,17 @@ def unread_streams_hold_up_no_other_call(running):
 def an_attempt_timeout_ends_when_the_response_begins(running):
     door, files = Door(running), running.add(Files())
     door.add({"name": "drip", "match": {"path": "/drip"}, "targets": [files.target], "attempt_timeout": "1s"},
-             {"name": "page", "attempt_timeout": "0.2s"})
-    wait_for("a response that begins in time", lambda: door.ask("/drip").body == b"." * 20, 30)
+             {"name": "page", "attempt_timeout": "1.5s"})
+
+    def begin():
+        connection = HTTPConnection("127.0.0.1", door.port, timeout=60)
+        connection.request("GET", "/drip")
+        response = connection.getresponse()
+        return response.status == 200 and response
+    response = wait_for("a response that begins in time", begin, 60)
     check(door.ask("/?hang").status == 504 and len(door.web.paths) <= 1, "a silent target is not asked again")
+    files.go.set()
+    check(response.read() == b"the end", "the response has outlasted its timeout")
 
 
 def a_body_beyond_the_buffers_goes_to_a_living_instance(running):

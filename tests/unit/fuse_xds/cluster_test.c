@@ -131,12 +131,14 @@ static void clients_that_cannot_survive_ring_hash_get_round_robin(void **state)
     struct fuse_route route = {.name = "r", .hash_kind = FUSE_HASH_SOURCE_ADDRESS};
     struct chassis_buf *without = test_buf();
     world_put(41, &route);
-    fuse_workaround_trim(world_bytes(FUSE_CLUSTER, "route/r/0"), true, false, without);
+    fuse_workaround_trim(world_bytes(FUSE_CLUSTER, "route/r/0"),
+                         (struct fuse_trim){.ring_hash = true}, without);
     route.hash_kind = FUSE_HASH_NONE;
     route.breaker.set = true;
     world_put(42, &route);
     struct chassis_buf *same = test_buf();
-    fuse_workaround_trim(world_bytes(FUSE_CLUSTER, "route/r/0"), true, false, same);
+    fuse_workaround_trim(world_bytes(FUSE_CLUSTER, "route/r/0"),
+                         (struct fuse_trim){.ring_hash = true}, same);
     assert_view_equal(chassis_buf_view(same), world_bytes(FUSE_CLUSTER, "route/r/0"));
     assert_json(world_cluster_json(chassis_buf_view(without)),
                 "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'}," USUAL "," HTTP2

@@ -17,7 +17,7 @@ static void dump(enum fuse_type type, const char *name, void *data)
     struct chassis_view bytes = world_bytes(type, name);
     struct chassis_buf *without = test_buf();
     if (type == FUSE_CLUSTER && d->no_ring_hash) {
-        fuse_workaround_trim(bytes, true, false, without);
+        fuse_workaround_trim(bytes, (struct fuse_trim){.ring_hash = true}, without);
         bytes = chassis_buf_view(without);
     }
     test_write_file(showcase_path(d->folder, type, name), bytes);

@@ -421,6 +421,73 @@ static void a_client_is_not_told_what_it_would_die_of(void **state)
     }
 }
 
+static bool is_in_sync(const char *id)
+{
+    Draft__Routing__V1__Proxy out = DRAFT__ROUTING__V1__PROXY__INIT;
+    struct fuse_proxy *proxy = fuse_proxies_find(&rig.proxies, id);
+    proxy->ops->describe(proxy, &out, test_arena());
+    return out.in_sync;
+}
+
+static void a_client_that_wants_nothing_owes_no_answer(void **state)
+{
+    rig_instance(&rig, "a", "1", "10.0.0.1:1");
+    enum fuse_xds_protocol protocols[] = {FUSE_XDS_SOTW, FUSE_XDS_DELTA};
+    for (unsigned i = 0; i < 2; i++) {
+        new_stream(protocols[i]);
+        snprintf(c.agent, sizeof c.agent, "gRPC Java");
+        client_ask(&c, FUSE_CLUSTER, .names = "a");
+        client_expect(&c, FUSE_CLUSTER);
+        assert_false(is_in_sync("a"));
+        client_ask(&c, FUSE_CLUSTER, .unsubscribe = "a");
+        assert_true(is_in_sync("a"));
+        client_ask(&c, FUSE_CLUSTER, .names = "a");
+        assert_string_equal(client_expect(&c, FUSE_CLUSTER)->names, "a");
+    }
+}
+
+static void note_settled(bool settled, void *data)
+{
+    *(bool *)data = settled;
+}
+
+static void a_silent_grpc_client_holds_up_no_other_and_no_stop(void **state)
+{
+    struct client silent;
+    bool settled = false;
+    rig_instance(&rig, "a", "1", "10.0.0.1:1");
+    rig_instance(&rig, "b", "2", "10.0.0.2:1");
+    new_stream(FUSE_XDS_SOTW);
+    client_ask(&c, FUSE_ENDPOINTS, .names = "a");
+    client_gets(&c, FUSE_ENDPOINTS, "a", "", "a");
+    client_open(&silent, &rig, FUSE_XDS_SOTW, "", "silent");
+    snprintf(silent.agent, sizeof silent.agent, "gRPC Go");
+    client_ask(&silent, FUSE_ENDPOINTS, .names = "b");
+    rig_instance(&rig, "b", "3", "10.0.0.3:1");
+    rig_pass(&rig, 1000 * CHASSIS_NS_PER_MS);
+    assert_true(is_in_sync("a") && !is_in_sync("silent"));
+    fuse_proxies_await(&rig.proxies, 1000, note_settled, &settled);
+    rig_pass(&rig, CHASSIS_NS_PER_MS);
+    assert_true(settled);
+    client_close(&silent);
+}
+
+static void a_refused_listener_is_offered_again(void **state)
+{
+    new_stream(FUSE_XDS_SOTW);
+    client_ask(&c, FUSE_LISTENER, .names = "*");
+    for (uint64_t pause_ms = 2000; pause_ms <= 4000; pause_ms *= 2) {
+        const struct answer *answer = client_expect(&c, FUSE_LISTENER);
+        client_ask(&c, FUSE_LISTENER, .names = "*", .nonce = answer->nonce, .error = "cannot bind");
+        rig_pass(&rig, (pause_ms - 1) * CHASSIS_NS_PER_MS);
+        client_quiet(&c);
+        rig_pass(&rig, 2 * CHASSIS_NS_PER_MS);
+    }
+    client_gets(&c, FUSE_LISTENER, "listener/default", "", "*");
+    rig_pass(&rig, 60000 * CHASSIS_NS_PER_MS);
+    client_quiet(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -447,6 +514,9 @@ int main(void)
         T(too_much_is_refused_in_words),
         T(secrets_go_over_private_streams_only),
         T(what_a_proxy_has_can_be_read),
+        T(a_client_that_wants_nothing_owes_no_answer),
+        T(a_silent_grpc_client_holds_up_no_other_and_no_stop),
+        T(a_refused_listener_is_offered_again),
         T(a_client_is_not_told_what_it_would_die_of),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -177,7 +177,7 @@ static void a_service_that_crashes_while_it_starts_is_down(void **state)
 
 static void texts_of_others_stay_text(void **state)
 {
-    struct survey_proxy proxy = {"-a\x15'\xc2\x9b", "cut \xc3", NOW - HOUR};
+    struct survey_proxy proxy = {"-a\x15'\xc2\x9b", "cut \xc3", NOW - HOUR, 0};
     w.facts.stale_proxies = &proxy;
     w.facts.n_stale_proxies = 1;
     assert_contains(found(), "!proxy-stale/");
@@ -372,7 +372,7 @@ static void webhooks(void **state)
 
 static void routes_and_proxies(void **state)
 {
-    struct survey_proxy proxy = {"it's/1", "", NOW - 9 * S};
+    struct survey_proxy proxy = {"it's/1", "", NOW - 9 * S, 0};
     w.facts.stale_proxies = &proxy;
     w.facts.n_stale_proxies = 1;
     assert_found("");

@@ -113,6 +113,7 @@ const struct chassis_type_registry *dctl_types(void)
         &draft__machines__v1__backup__descriptor,
         &draft__machines__v1__notifications__descriptor,
         &draft__routing__v1__route_version__descriptor,
+        &draft__routing__v1__known_envoy__descriptor,
         &draft__routing__v1__quarantine__descriptor,
         &examples__crud__v1__name__descriptor,
     };

@@ -186,6 +186,31 @@ static bool show_wait(struct dctl *d)
     return !deploy_interrupted();
 }
 
+static bool is_in_group(const route_message *route, const char *group)
+{
+    for (size_t i = 0; i < route->n_groups; i++) {
+        if (strcmp(route->groups[i], group) == 0) {
+            return true;
+        }
+    }
+    return route->n_groups == 0;
+}
+
+/* The gate rates a program by the counts of its machine's HAProxy. */
+static void warn_of_unseen_requests(const struct deploy_rollout *r, const route_message *route,
+                                    const struct dctl_fuse_wait *wait)
+{
+    for (size_t i = 0; i < wait->n_envoys; i++) {
+        if (is_in_group(route, wait->envoys[i]->group)) {
+            deploy_say(r->run,
+                       "warning     the gate does not see the requests that come through Envoy %s: "
+                       "check route %s there",
+                       wait->envoys[i]->id, route->name);
+            return;
+        }
+    }
+}
+
 static int await_all_fuses(const struct deploy_rollout *r, struct stored_routes *own,
                            struct chassis_error *err)
 {
@@ -199,6 +224,11 @@ static int await_all_fuses(const struct deploy_rollout *r, struct stored_routes 
     }
     CHASSIS_TRY(dctl_client_at(d, r->run->blueprints, err));
     CHASSIS_TRY(dctl_await_fuses(d, &wait, err));
+    for (size_t i = 0; i < own->n && r->plan.n_actions != 0; i++) {
+        if (is_program_route(r, own->items[i].route)) {
+            warn_of_unseen_requests(r, own->items[i].route, &wait);
+        }
+    }
     for (size_t i = 0; i < wait.n_gaps; i++) {
         deploy_say(r->run, "pending     %s", wait.gaps[i].problem);
         if (!wait.gaps[i].applied) {

@@ -1,4 +1,4 @@
-/* dctl proxies list, get: what Fuse sent to each data plane, and what was acknowledged. */
+/* dctl proxies list, get, remove: what Fuse sent to each data plane, and what was acknowledged. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +7,16 @@
 
 typedef Draft__Routing__V1__Proxy proxy_message;
 typedef Draft__Routing__V1__ProxyResources proxy_resources;
+
+bool dctl_proxy_is_envoy(const proxy_message *proxy)
+{
+    return strncmp(proxy->user_agent, "envoy", 5) == 0;
+}
+
+bool dctl_proxy_is_grpc_client(const proxy_message *proxy)
+{
+    return strncmp(proxy->user_agent, "gRPC", 4) == 0;
+}
 
 /* A version is "<revision>.<checksum>". */
 static uint64_t revision_of(const char *version)
@@ -41,7 +51,8 @@ static struct dctl_node *row_of(struct dctl *d, const void *item)
     dctl_add_u64(&d->arena, row, "acked", acked);
     dctl_add_text(&d->arena, row, "lag", lag_text(d, lag_us));
     dctl_add_u64(&d->arena, row, "nacks", nacks);
-    dctl_add_text(&d->arena, row, "sync", p->in_sync ? "yes" : "no");
+    const char *lack = p->disconnected_time != NULL ? "disconnected" : "no";
+    dctl_add_text(&d->arena, row, "sync", p->in_sync ? "yes" : lack);
     return row;
 }
 
@@ -105,11 +116,26 @@ static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *
     return DCTL_OK;
 }
 
+static int cmd_remove(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    Draft__Routing__V1__RemoveProxyRequest req = DRAFT__ROUTING__V1__REMOVE_PROXY_REQUEST__INIT;
+    Draft__Routing__V1__RemoveProxyResponse *res;
+    req.id = argv[0];
+    if (DCTL_WRITE(d, routing_remove_proxy, &req, &res, err) != 0) {
+        return err->code;
+    }
+    struct dctl_node *map = dctl_map(&d->arena);
+    dctl_add_text(&d->arena, map, "id", req.id);
+    return dctl_print_or(d, map, "removed Envoy %s\n", req.id);
+}
+
 /* clang-format off */
 const struct dctl_command dctl_proxies_commands[] = {
     {"proxies list", "", "List proxies and gRPC clients, and what they acknowledged.", NULL, 0,
      0, NULL, cmd_list},
     {"proxies get", "ID", "Show what a proxy has, type by type.", NULL, 1, 1, NULL, cmd_get},
+    {"proxies remove", "ID", "Forget a disconnected Envoy that is gone for good.",
+     "Until then it is a finding, and no new guard is confirmed without it.", 1, 1, NULL, cmd_remove},
     {0},
 };
 /* clang-format on */

@@ -81,28 +81,55 @@ static int check_route(struct dctl *d, const struct dctl_awaited_route *route, b
                                       req.name);
 }
 
-static int check_proxies(struct dctl *d, struct chassis_error *err)
+static bool is_exempt(const struct dctl *d, const char *place)
+{
+    const char *name;
+    unsigned i = 0;
+    while ((name = dctl_repeated(d, "without-fuse", i)) != NULL && strcmp(name, place) != 0) {
+        i++;
+    }
+    return name != NULL;
+}
+
+/* What is awaited of one Fuse, and its last list of proxies. */
+struct demand {
+    bool needs_instance, needs_disconnected;
+    ROUTING(ListProxiesResponse) * list;
+    bool lacks_only_disconnected;
+};
+
+static int check_proxies(struct dctl *d, struct demand *demand, struct chassis_error *err)
 {
     ROUTING(ListProxiesRequest) req = DRAFT__ROUTING__V1__LIST_PROXIES_REQUEST__INIT;
-    ROUTING(ListProxiesResponse) * res;
-    CHASSIS_TRY(DCTL_CALL(d, routing_list_proxies, &briefly, &req, &res, err));
-    for (size_t i = 0; i < res->n_proxies; i++) {
-        if (!res->proxies[i]->in_sync) {
+    bool lacks_disconnected = false;
+    demand->lacks_only_disconnected = false;
+    CHASSIS_TRY(DCTL_CALL(d, routing_list_proxies, &briefly, &req, &demand->list, err));
+    for (size_t i = 0; i < demand->list->n_proxies; i++) {
+        const ROUTING(Proxy) *proxy = demand->list->proxies[i];
+        if (proxy->in_sync || dctl_proxy_is_grpc_client(proxy) ||
+            (dctl_proxy_is_envoy(proxy) && is_exempt(d, proxy->id))) {
+            continue;
+        }
+        if (proxy->disconnected_time == NULL) {
             return chassis_error_set(err, CHASSIS_UNAVAILABLE,
                                      "the proxy %s is not in sync: see dctl proxies list",
-                                     res->proxies[i]->id);
+                                     proxy->id);
         }
+        lacks_disconnected = true;
     }
-    return 0;
+    demand->lacks_only_disconnected = lacks_disconnected && demand->needs_disconnected;
+    return demand->lacks_only_disconnected
+               ? chassis_error_set(err, CHASSIS_UNAVAILABLE, "an Envoy is disconnected")
+               : 0;
 }
 
 /* Waits until the Fuse of d->client has each route, and then for its proxies. */
-static int await_fuse(struct dctl *d, const struct dctl_fuse_wait *w, bool needs_instance,
+static int await_fuse(struct dctl *d, const struct dctl_fuse_wait *w, struct demand *demand,
                       uint64_t began_ns, struct chassis_error *err)
 {
     for (size_t i = 0; i <= w->n_routes;) {
-        int rc = i < w->n_routes ? check_route(d, &w->routes[i], needs_instance, err)
-                                 : check_proxies(d, err);
+        int rc = i < w->n_routes ? check_route(d, &w->routes[i], demand->needs_instance, err)
+                                 : check_proxies(d, demand, err);
         if (rc == 0) {
             i++;
         } else if (rc == CHASSIS_ABORTED || rc == CHASSIS_PERMISSION_DENIED ||
@@ -118,16 +145,6 @@ static bool is_on_member(struct dctl *d, const char *address, const machine_memb
     const char *host = machine_host_of(d, address);
     return strcasecmp(host, machine_host_of(d, member->address)) == 0 ||
            strcasecmp(host, machine_host_of(d, member->peer_address)) == 0;
-}
-
-static bool is_exempt(const struct dctl *d, const char *place)
-{
-    const char *name;
-    unsigned i = 0;
-    while ((name = dctl_repeated(d, "without-fuse", i)) != NULL && strcmp(name, place) != 0) {
-        i++;
-    }
-    return name != NULL;
 }
 
 static void add_gap(struct dctl *d, struct dctl_fuse_wait *w, struct dctl_fuse_gap gap)
@@ -152,17 +169,56 @@ static struct dctl_fuse_gap describe_gap(struct dctl *d, const machine_cluster *
     return gap;
 }
 
+static bool has_gap(const struct dctl_fuse_wait *w, const char *problem)
+{
+    for (size_t i = 0; i < w->n_gaps; i++) {
+        if (strcmp(w->gaps[i].problem, problem) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Notes the Envoys of a Fuse's list, which may be NULL. Every Fuse lists the disconnected ones. */
+static void add_envoys(struct dctl *d, struct dctl_fuse_wait *w,
+                       const ROUTING(ListProxiesResponse) * list)
+{
+    for (size_t i = 0; list != NULL && i < list->n_proxies; i++) {
+        const ROUTING(Proxy) *proxy = list->proxies[i];
+        if (!dctl_proxy_is_envoy(proxy)) {
+            continue;
+        }
+        w->envoys = host_grow(d, w->envoys, &w->envoys_cap, w->n_envoys, sizeof(void *));
+        w->envoys[w->n_envoys++] = proxy;
+        const char *problem = DCTL_TEXT(
+            d,
+            "Envoy %s: it is connected to no Fuse, and may still serve the old routes; if "
+            "it is gone for good, run dctl proxies remove %s",
+            proxy->id, proxy->id);
+        if (proxy->disconnected_time != NULL && !has_gap(w, problem)) {
+            add_gap(d, w, (struct dctl_fuse_gap){proxy->id, problem, CHASSIS_UNAVAILABLE, false});
+        }
+    }
+}
+
 static void await_running_fuse(struct dctl *d, struct dctl_fuse_wait *w,
                                const machine_cluster *members, const REGISTRY(Process) * fuse,
                                uint64_t began_ns)
 {
     struct chassis_error why = {0};
+    struct demand guards = {.needs_disconnected = true}, instances = {.needs_instance = true};
+    bool is_reached = dctl_client_named(d, fuse->ip_address, registry_server_name(fuse), &why) == 0;
     if (w->n_routes == 0) {
+        if (is_reached) {
+            (void)check_proxies(d, &guards, &why);
+            add_envoys(d, w, guards.list);
+        }
         return;
     }
-    bool applied = dctl_client_named(d, fuse->ip_address, registry_server_name(fuse), &why) == 0 &&
-                   await_fuse(d, w, false, began_ns, &why) == 0;
-    if (applied && (!w->needs_instances || await_fuse(d, w, true, began_ns, &why) == 0)) {
+    bool applied = is_reached && (await_fuse(d, w, &guards, began_ns, &why) == 0 ||
+                                  guards.lacks_only_disconnected);
+    add_envoys(d, w, guards.list);
+    if (applied && (!w->needs_instances || await_fuse(d, w, &instances, began_ns, &why) == 0)) {
         return;
     }
     struct dctl_fuse_gap gap =
@@ -296,6 +352,29 @@ void dctl_warn_of_absent_fuses(struct dctl *d)
     }
 }
 
+/* Fuse appends "#2" to the id of a second stream. */
+static bool have_same_id(const ROUTING(Proxy) * a, const ROUTING(Proxy) * b)
+{
+    size_t len = strcspn(a->id, "#");
+    return len == strcspn(b->id, "#") && strncmp(a->id, b->id, len) == 0 &&
+           strcmp(a->group, b->group) == 0;
+}
+
+static void warn_of_shared_id(struct dctl *d, const struct dctl_fuse_wait *w)
+{
+    for (size_t i = 0; i < w->n_envoys; i++) {
+        for (size_t k = i + 1; k < w->n_envoys && w->envoys[i]->in_sync; k++) {
+            if (w->envoys[k]->in_sync && have_same_id(w->envoys[i], w->envoys[k])) {
+                dctl_printf(d->err,
+                            "dctl: warning: several Envoys have the id %s, so one of them could "
+                            "lack a guard unnoticed: give each its own --id\n",
+                            w->envoys[i]->id);
+                return;
+            }
+        }
+    }
+}
+
 int dctl_confirm_guards(struct dctl *d, const struct dctl_guarded_routes *guarded)
 {
     struct dctl_fuse_wait wait = {.routes = guarded->items, .n_routes = guarded->n};
@@ -308,5 +387,6 @@ int dctl_confirm_guards(struct dctl *d, const struct dctl_guarded_routes *guarde
     for (size_t i = 0; i < wait.n_gaps; i++) {
         failed |= report_unconfirmed(d, guarded, &wait.gaps[i]);
     }
+    warn_of_shared_id(d, &wait);
     return failed ? DCTL_FAILED : DCTL_OK;
 }

@@ -40,6 +40,10 @@ bool dctl_route_is_guarded(const route_message *route);
 /* Sets or removes match.dynamic_metadata.guarded of such a route. People need not see it. NULL is fine. */
 void dctl_route_mark(struct dctl *d, route_message *route, bool marked);
 
+/* proxies.c: what kind of xDS client a proxy is, by its user agent. */
+bool dctl_proxy_is_envoy(const Draft__Routing__V1__Proxy *proxy);
+bool dctl_proxy_is_grpc_client(const Draft__Routing__V1__Proxy *proxy);
+
 /* route_show.c */
 /* The route in file form, with Fuse's state under `status`. Listings omit the `targets`. */
 struct dctl_node *dctl_route_state_node(struct dctl *d, const route_state *state, bool targets);

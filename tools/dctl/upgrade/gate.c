@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <strings.h>
 
+#include "fuse/routes.h"
 #include "deployment/progress.h"
 #include "draft/routing/v1/routing.chassis.h"
 #include "os/os.h"
@@ -74,7 +75,7 @@ static const char *cluster_problem(const struct rolling *r, size_t service, cons
     return NULL;
 }
 
-/* Each Fuse knows only the proxies that are connected to it. */
+/* Only the proxies that are connected to this Fuse show whether it works. */
 static const char *fuse_problem(const struct rolling *r, const struct rolling_machine *m)
 {
     struct dctl *d = r->d;
@@ -100,7 +101,8 @@ static const char *fuse_problem(const struct rolling *r, const struct rolling_ma
                            why != NULL ? why : "is not registered as healthy");
     }
     for (size_t i = 0; i < res->n_proxies; i++) {
-        if (!res->proxies[i]->in_sync) {
+        if (!res->proxies[i]->in_sync && res->proxies[i]->disconnected_time == NULL &&
+            !dctl_proxy_is_grpc_client(res->proxies[i])) {
             return DEPLOY_TEXT(d, "the proxy '%s' of fuse on %s is not in sync",
                                res->proxies[i]->id, m->at.name);
         }

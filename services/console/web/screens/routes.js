@@ -17,7 +17,7 @@ import { conditionsOf, destinationOf, filtersOf } from "./route_text.js";
  */
 /**
  * @typedef {{id: string, group?: string, userAgent?: string, address?: string, protocol?: string,
- *   connectedTime?: string, inSync?: boolean, resources?: Resources[]}} Proxy
+ *   connectedTime?: string, disconnectedTime?: string, inSync?: boolean, resources?: Resources[]}} Proxy
  */
 
 /** All routes, as Fuse's Watch tells them. After an interruption the old ones stay until the new ones are complete. */
@@ -82,7 +82,8 @@ function routeTable(list, text) {
 }
 
 /** @param {Proxy} proxy @returns {Child} */
-function syncOf({ inSync, resources = [] }) {
+function syncOf({ inSync, disconnectedTime, resources = [] }) {
+  if (disconnectedTime) return state("bad", `disconnected for ${age(disconnectedTime)}`);
   if (inSync) return state("ok", "in sync");
   const open = resources.find((kind) => kind.sentVersion !== kind.ackedVersion);
   if (open?.lastNackTime && Date.parse(open.lastNackTime) >= Date.parse(open.sentTime ?? "")) return state("bad", "refused a change");

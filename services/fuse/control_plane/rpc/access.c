@@ -23,6 +23,7 @@ static const char *const methods[] = {
     ROUTES "Validate",
     ROUTES "ListProxies",
     ROUTES "GetProxy",
+    ROUTES "RemoveProxy",
     ROUTES "AwaitWithdrawn",
     ROUTES "ListCertificates",
     ROUTES "RenewCertificate",

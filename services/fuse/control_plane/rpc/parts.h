@@ -69,6 +69,7 @@ void fuse_rpc_diff(struct chassis_call *call, const ROUTING(DiffRequest) * req);
 void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) * req);
 void fuse_rpc_watch(struct chassis_call *call, const ROUTING(WatchRequest) * req);
 void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesRequest) * req);
+void fuse_rpc_remove_proxy(struct chassis_call *call, const ROUTING(RemoveProxyRequest) * req);
 void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest) * req);
 void fuse_rpc_list_certificates(struct chassis_call *call,
                                 const ROUTING(ListCertificatesRequest) * req);

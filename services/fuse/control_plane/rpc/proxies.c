@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "proto/message.h"
+#include "proto/timestamp.h"
 #include "parts.h"
 #include "access.h"
 
@@ -14,27 +15,64 @@ static ROUTING(Proxy) * describe(struct fuse_proxy *proxy, struct chassis_arena 
     return message;
 }
 
+/* The proxies of an answer, as many as it holds. */
+struct list {
+    struct chassis_arena *arena;
+    const char *only_id; /* of disconnected Envoys; NULL = all */
+    struct chassis_buf items;
+    size_t bytes;
+};
+
+static void append(struct list *list, ROUTING(Proxy) * message)
+{
+    list->bytes += chassis_message_size(&message->base) + 8;
+    if (list->bytes <= FUSE_ANSWER_MAX) { /* else `total` and GetProxy cover it */
+        chassis_buf_append(&list->items, &message, sizeof(void *));
+    }
+}
+
+static void append_connected(struct list *list, struct fuse_proxies *proxies, bool is_grpc)
+{
+    chassis_list_foreach (it, &proxies->all) {
+        struct fuse_proxy *proxy = chassis_list_entry(it, struct fuse_proxy, link);
+        if (proxy->is_grpc == is_grpc && list->bytes <= FUSE_ANSWER_MAX) {
+            append(list, describe(proxy, list->arena));
+        }
+    }
+}
+
+static void append_disconnected(const struct fuse_envoy *envoy, int64_t since_ns, void *data)
+{
+    struct list *list = data;
+    if (list->only_id != NULL && strcmp(list->only_id, envoy->id) != 0) {
+        return;
+    }
+    ROUTING(Proxy) *message = ROUTING_NEW(list->arena, proxy);
+    message->kind = DRAFT__ROUTING__V1__PROXY__KIND__XDS;
+    message->id = chassis_arena_strdup(list->arena, envoy->id);
+    message->group = chassis_arena_strdup(list->arena, envoy->group);
+    message->user_agent = chassis_arena_strdup(list->arena, envoy->user_agent);
+    message->address = chassis_arena_strdup(list->arena, envoy->address);
+    message->disconnected_time = chassis_timestamp(list->arena, since_ns);
+    append(list, message);
+}
+
 void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesRequest) * req)
 {
     struct fuse_rpc *rpc = fuse_rpc_begin(call);
     if (rpc == NULL || !fuse_may_read(call, "*")) {
         return;
     }
-    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    struct list list = {.arena = chassis_call_answer_arena(call)};
+    append_connected(&list, rpc->proxies, false);
+    rpc->each_disconnected(rpc->data, append_disconnected, &list);
+    append_connected(&list, rpc->proxies, true);
     ROUTING(ListProxiesResponse) res = ROUTING_INIT(LIST_PROXIES_RESPONSE);
-    size_t bytes = 0;
-    res.proxies = chassis_arena_alloc(arena, (rpc->proxies->n + 1) * sizeof *res.proxies);
-    chassis_list_foreach (it, &rpc->proxies->all) {
-        struct fuse_proxy *proxy = chassis_list_entry(it, struct fuse_proxy, link);
-        ROUTING(Proxy) *message = describe(proxy, arena);
-        bytes += chassis_message_size(&message->base) + 8;
-        if (bytes > FUSE_ANSWER_MAX) { /* truncated: `total` and GetProxy cover the rest */
-            break;
-        }
-        res.proxies[res.n_proxies++] = message;
-    }
+    res.proxies = (void *)list.items.data;
+    res.n_proxies = list.items.len / sizeof(void *);
     res.total = rpc->proxies->n;
     routing_list_proxies_reply(call, &res);
+    chassis_buf_fini(&list.items);
 }
 
 void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest) * req)
@@ -44,12 +82,37 @@ void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest
         return;
     }
     struct fuse_proxy *proxy = fuse_proxies_find(rpc->proxies, req->id);
-    struct chassis_arena *arena = chassis_call_answer_arena(call);
-    if (proxy == NULL) {
+    struct list list = {.arena = chassis_call_answer_arena(call), .only_id = req->id};
+    if (proxy != NULL) {
+        routing_get_proxy_reply(call, describe(proxy, list.arena));
+        return;
+    }
+    rpc->each_disconnected(rpc->data, append_disconnected, &list);
+    if (list.items.len == 0) {
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "no proxy '%.160s' is connected", req->id);
         return;
     }
-    routing_get_proxy_reply(call, describe(proxy, arena));
+    routing_get_proxy_reply(call, *(ROUTING(Proxy) **)(void *)list.items.data);
+    chassis_buf_fini(&list.items);
+}
+
+static void on_removed(int code, const struct chassis_error *err, uint64_t version, void *call)
+{
+    ROUTING(RemoveProxyResponse) res = ROUTING_INIT(REMOVE_PROXY_RESPONSE);
+    if (code != 0) {
+        chassis_call_fail_error(call, err);
+    } else {
+        routing_remove_proxy_reply(call, &res);
+    }
+}
+
+/* The guards of all routes are then confirmed without that Envoy. */
+void fuse_rpc_remove_proxy(struct chassis_call *call, const ROUTING(RemoveProxyRequest) * req)
+{
+    struct fuse_rpc *rpc = fuse_rpc_begin(call);
+    if (rpc != NULL && fuse_may_write(call, "*")) {
+        rpc->remove_envoy(rpc->data, req->id, on_removed, call);
+    }
 }
 
 /* ---- AwaitWithdrawn: waits for the registry, then for the proxies ---- */

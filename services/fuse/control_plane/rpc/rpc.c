@@ -159,6 +159,11 @@ static void review_route(const struct fuse_rpc *rpc, const struct fuse_route *ro
                              "setup --domain), or add one to fuse.secrets",
                              route->host);
     }
+    if (route->timeout_ms != 0 && rpc->has_envoy(rpc->data)) {
+        fuse_problem_warning(problems, "timeout", "",
+                             "Envoy also ends a stream or a download when this time is over: use "
+                             "attempt_timeout for those");
+    }
     if (fuse_route_on_listener(route, LOCAL_LISTENER) &&
         rpc->arrival(rpc->data, LOCAL_LISTENER, "").entrance.port == 0) {
         fuse_problem_warning(problems, "listeners", "",
@@ -432,6 +437,7 @@ static const struct routing_handlers routing = {
     .validate = validate,
     .list_proxies = fuse_rpc_list_proxies,
     .get_proxy = fuse_rpc_get_proxy,
+    .remove_proxy = fuse_rpc_remove_proxy,
     .await_withdrawn = fuse_rpc_await_withdrawn,
     .list_certificates = fuse_rpc_list_certificates,
     .renew_certificate = fuse_rpc_renew_certificate,

@@ -43,6 +43,10 @@ struct fuse_rpc {
     const char *(*tls_listener)(void *data);
     /* Whether ACME is off, and the route has listeners with TLS but no certificate on any. */
     bool (*lacks_certificate)(void *data, const struct fuse_route *route);
+    /* The Envoys that Fuse remembers: see blueprint/envoys.h. */
+    void (*each_disconnected)(void *data, fuse_disconnected_cb each, void *each_data);
+    void (*remove_envoy)(void *data, const char *id, fuse_store_done_cb done, void *done_data);
+    bool (*has_envoy)(void *data);
     /* Whether the caller of AddRoute has more routes to add. */
     void (*more_follow)(void *data, bool more);
     void *data;

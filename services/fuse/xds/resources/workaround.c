@@ -10,6 +10,7 @@ enum {
     FIXED_IN_CORE = 30,
     FIELD_LB_POLICY = 6, /* of Cluster; absent = round robin */
     FIELD_TRANSPORT_SOCKET = 24,
+    FIELD_TRANSPORT_SOCKET_MATCHES = 43,
 };
 
 bool fuse_workaround_fears_ring_hash(const char *user_agent_name, const char *user_agent_version)
@@ -22,7 +23,7 @@ bool fuse_workaround_fears_ring_hash(const char *user_agent_name, const char *us
            strtoul(user_agent_version + sizeof version - 1, NULL, 10) < FIXED_IN_CORE;
 }
 
-void fuse_workaround_trim(struct chassis_view cluster, bool drop_ring_hash, bool drop_provider,
+void fuse_workaround_trim(struct chassis_view cluster, struct fuse_trim trim,
                           struct chassis_buf *out)
 {
     const uint8_t *end = wire_end(cluster);
@@ -30,8 +31,9 @@ void fuse_workaround_trim(struct chassis_view cluster, bool drop_ring_hash, bool
         struct wire_field field;
         next = wire_next(p, end, &field);
         CHASSIS_ASSERT(next != NULL); /* our own encoding */
-        if (!(drop_ring_hash && field.number == FIELD_LB_POLICY) &&
-            !(drop_provider && field.number == FIELD_TRANSPORT_SOCKET)) {
+        if (!(trim.ring_hash && field.number == FIELD_LB_POLICY) &&
+            !(trim.provider && field.number == FIELD_TRANSPORT_SOCKET) &&
+            !(trim.socket_matches && field.number == FIELD_TRANSPORT_SOCKET_MATCHES)) {
             chassis_buf_append(out, p, (size_t)(next - p));
         }
     }

@@ -6,6 +6,8 @@
  *
  * A gRPC client refuses a cluster that names a certificate provider which it lacks, even if it brings
  * TLS credentials of its own. So a cluster's transport_socket goes only to the clients that ask for it.
+ *
+ * grpc-go refuses a cluster that has transport_socket_matches. No gRPC client uses them, so none gets them.
  * Threads: any. */
 #ifndef FUSE_XDS_WORKAROUND_H
 #define FUSE_XDS_WORKAROUND_H
@@ -16,9 +18,12 @@
 
 /* Takes a node's user agent: "gRPC C-core linux Python", "C-core 29.0.0 Python 1.51.1". */
 bool fuse_workaround_fears_ring_hash(const char *user_agent_name, const char *user_agent_version);
-/* Appends an encoded cluster without its load-balancing policy, its transport socket, or both. It is
- * not wrapped in an Any. */
-void fuse_workaround_trim(struct chassis_view cluster, bool drop_ring_hash, bool drop_provider,
+/* The parts of a cluster that a client does not get. */
+struct fuse_trim {
+    bool ring_hash, provider, socket_matches;
+};
+/* Appends an encoded cluster without these parts. It is not wrapped in an Any. */
+void fuse_workaround_trim(struct chassis_view cluster, struct fuse_trim trim,
                           struct chassis_buf *out);
 
 #endif
