@@ -11,9 +11,14 @@ debezium_sum=94fda574faf564e22c8d999c50fea2ae00bb724ce2785189335d6c59bfc48be3 # 
 cloudevents_version=4.0.1 # Java's SDK
 cloudevents_sum=d053d1c6dadfcaa626868287b2b72e30e2122737002424070e73ce5f4ac72ed9 # likewise
 
+# Since 1.21, go fetches the compiler that it needs.
+has_recent_go() {
+    [[ $(go env GOVERSION 2>/dev/null) =~ ^go1\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 21 ]
+}
+
 brokers_install() {
-    if [[ $(go env GOVERSION 2>/dev/null) =~ ^go1\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 21 ]; then
-        broker_install nats "$nats_version" "$nats_sum" # since 1.21, go fetches the compiler it needs
+    if has_recent_go; then
+        broker_install nats "$nats_version" "$nats_sum"
     else
         say "the tests against NATS $nats_version are skipped: they need go 1.21 or later"
     fi
