@@ -31,7 +31,10 @@ CALLERS = {
 DATA = {"a record", "an event", "a query's row"}  # of a neighbour
 # Fuse warns whoever puts a credential into a route. A proxy needs the key of the port that it serves.
 ALLOWED = {"viewer": DATA | {"a route's header"}, "console": DATA | {"a route's header"},
-           "proxy": {"a route's header", "the entry port's key", "some private key"}}
+           "proxy": {"a route's header", "the entry port's key"}}
+# These finds show that the search works.
+EXPECTED = {("viewer", "a record"), ("viewer", "an event"), ("console", "a query's row"),
+            ("proxy", "the entry port's key")}
 KINDS = ["Source", "ContinuousQuery", "Reaction",
          "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
          "type.googleapis.com/envoy.config.route.v3.RouteConfiguration"]
@@ -49,12 +52,16 @@ SAMPLES = {
     "AgentService/Take": {"agent": "a", "extensions": ["planted"]},
     "AgentService/Beat": {"agent": "a"},
     "RoutingService/Explain": {"path": "/"},
+    **dict.fromkeys(("SecretDiscoveryService/FetchSecrets", "SecretDiscoveryService/StreamSecrets",
+                     "AggregatedDiscoveryService/StreamAggregatedResources"), {"resourceNames": ["machine"]}),
 }
+READS = 1  # NO_SIDE_EFFECTS
 ROUTE_ENDS = ("", "/planted", "/planted/events", "/reactions/planted", "/continuousQueries/planted/results")
 
 
 class Secrets(dict):
     """From a description to a text that must not be found."""
+    entry_key = b""
 
     def plant(self, name):
         self[name] = "s" + os.urandom(12).hex()
@@ -73,7 +80,13 @@ class Secrets(dict):
         """Also in Base64, at any offset."""
         def forms(text):
             return [text, *(base64.b64encode(b"." * shift + text)[4:-4] for shift in range(3))]
-        return {name for name, text in self.items() if any(form in data for form in forms(text.encode()))}
+
+        def has(text, within):
+            return any(form in within for form in forms(text.encode()))
+        found = {name for name, text in self.items() if has(text, data)}
+        # Fuse makes ACME's keys itself, so only their form is known.
+        is_other_key = has("PRIVATE KEY-----", data.replace(self.entry_key, b""))
+        return found | ({"another private key"} if is_other_key else set())
 
 
 # --- the platform ---------------------------------------------------------------------------------
@@ -107,7 +120,7 @@ def start_platform(running, secrets):
 
 
 def plant_keys(p, secrets):
-    secrets["some private key"] = "BEGIN PRIVATE KEY"  # ACME's keys are made by Fuse
+    secrets.entry_key = Path(p.files("entry")[1]).read_bytes().strip()
     secrets.note_key("the machine's key", p.files("machine")[1])
     secrets.note_key("the entry port's key", p.files("entry")[1])
     secrets.note_key("the authority's key", p.authority.key)
@@ -209,7 +222,8 @@ class Search:
         channels = {certificate: Client(service.address, self.p.caller(certificate).credentials)
                     for certificate in self.contexts}
         self.clients += channels.values()
-        for path, method in contracts.methods:
+        # The methods that only read come first, before a wrongly admitted call can delete what is planted.
+        for path, method in sorted(contracts.methods, key=lambda m: m[1].options.idempotency_level != READS):
             made = []
             for request in requests_of(contracts.request_type(method), namings, kinds,
                                        SAMPLES.get(path.split(".")[-1], {})):
@@ -286,11 +300,7 @@ def differences(table):
         if outcomes != known.get(key) and (key in known or set(outcomes) - {REFUSED, "."})]
 
 
-def check_secrets(p, site, search, secrets):
-    wanted = {("viewer", "a record"), ("viewer", "an event"), ("console", "a query's row"),
-              ("proxy", "the entry port's key")}
-    wait_for("what callers may see, which shows that the search works",
-             lambda: wanted <= set(search.shown(secrets)), 60)
+def find_leaks(p, site, search, secrets):
     shown = search.shown(secrets)
     for service in (*p.services.values(), site):
         for page in ("/", "/config", "/requests", "/metrics", "/readyz", "/openapi.json"):
@@ -322,14 +332,14 @@ def no_lesser_caller_finds_a_planted_secret(running):
                         *(("borrower", "app-orders", headers) for headers in borrowed),
                         ("proxy", "proxy", ()), ("viewer", "viewer", ())])
     named = dict.fromkeys(NAMING_FIELDS, "planted")
-    namings = [named, {"name": "planted"}, {"name": "machine", "stream": "blueprint", "id": extension},
+    namings = [named, {"name": "planted"}, {"stream": "blueprint", "id": extension},
                {"name": "database", "stream": "executions", "id": execution, "execution_id": execution}]
     records = re.findall(r'"(type\.googleapis\.com/[^"]+)"',
                          p.dctl("call", "HistoryService/Kinds", "-o", "json").out)
     for name, service in p.services.items():
         search.call_methods(name, service, namings, records if name == "blueprint" else KINDS)
         search.call_routes(name, service)
-    p.dctl("events", "produce", "--stream", "planted", "-t", "t", json.dumps(secrets["an event"]))
+    p.dctl("events", "produce", "-t", "t", json.dumps(secrets["an event"]))  # for streams that began late
     note(f"{len(secrets)} secrets, {len(search.table())} methods and routes, "
          f"{sum(map(len, search.attempts.values()))} calls")
 
@@ -337,14 +347,16 @@ def no_lesser_caller_finds_a_planted_secret(running):
         processes.pause(5)  # for the first messages of streams
         write_table(search.table())
     end = time.monotonic() + 30
-    wait_for("late answers", lambda: not differences(search.table()) or time.monotonic() > end, 60)
-    leaks = check_secrets(p, site, search, secrets)
+    wait_for("late answers", lambda: time.monotonic() > end or
+             (not differences(search.table()) and EXPECTED <= set(search.shown(secrets))), 60)
+    leaks = find_leaks(p, site, search, secrets)
     leaks += [f"the service has received {secret}" for secret in
               secrets.found_in(repr(orders.calls).encode())]
     changes = differences(search.table())
     for line in leaks + changes:
         note(line)
     check(not leaks, "no secret is shown")
+    check(EXPECTED <= set(search.shown(secrets)), "callers find what they may see")
     check(not changes, f"every caller gets what {TABLE.name} says")
 
 

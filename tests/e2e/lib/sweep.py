@@ -73,7 +73,7 @@ def fill(message, texts, kind, depth=0):
     """Gives each field that `texts` names its text, and each field for a type or kind `kind`."""
     for field in message.DESCRIPTOR.fields:
         if field.name == "resource_names":
-            message.resource_names.extend([texts["name"]] if texts else [])
+            message.resource_names.extend([texts["name"]] if "name" in texts else [])
         elif field.label == field.LABEL_REPEATED:
             continue
         elif field.name == "earliest":
