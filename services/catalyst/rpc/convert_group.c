@@ -184,7 +184,9 @@ EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_grou
     for (uint32_t i = 0; i < info->n_members; i++) {
         EV(Member) *member = chassis_message_new(arena, &draft__events__v1__member__descriptor);
         member->name = chassis_arena_text(arena, info->members[i].name);
-        member->address = chassis_arena_text(arena, info->members[i].address);
+        member->address = m->config->push != NULL
+                              ? m->config->push->url /* as much of it as the caller may see */
+                              : chassis_arena_text(arena, info->members[i].address);
         member->joined_time_ns = (uint64_t)info->members[i].joined_ns;
         member->in_flight = info->members[i].in_flight;
         m->members[i] = member;

@@ -30,6 +30,7 @@ static const struct {
     uint32_t field;
 } urls[] = {
     {"draft.events.v1.Push", 1},      /* url */
+    {"draft.events.v1.Member", 2},    /* address */
     {"draft.queries.v1.Reaction", 5}, /* properties */
 };
 

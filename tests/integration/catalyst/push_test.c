@@ -147,7 +147,7 @@ static atomic_uint logged_urls, logged_passwords;
 static void count_urls(struct chassis_log_sink *sink, const struct chassis_log_record *record)
 {
     logged_passwords += memmem(record->json.data, record->json.len, "sesame", 6) != NULL;
-    logged_urls += memmem(record->json.data, record->json.len, "@127.0.0.1", 10) != NULL;
+    logged_urls += memmem(record->json.data, record->json.len, "http://127.0.0.1", 16) != NULL;
 }
 
 static void flush_nothing(struct chassis_log_sink *sink)
