@@ -1,6 +1,9 @@
 add_library(test_support STATIC support.c)
 target_include_directories(test_support PUBLIC ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(test_support PRIVATE draft_options PUBLIC chassis_base chassis_testing outside::cmocka)
+if(OUTSIDE_cmocka_VERSION VERSION_GREATER_EQUAL 2) # the successor of assert_in_range is not in release 1
+    target_compile_definitions(test_support PUBLIC CMOCKA_DISABLE_DEPRECATION_WARNINGS)
+endif()
 
 add_library(test_fakes STATIC fake.c fake_blueprint.c fake_catalyst.c fake_fuse.c
     $<TARGET_OBJECTS:chassis_test_models>)

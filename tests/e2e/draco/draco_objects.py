@@ -215,7 +215,7 @@ def haproxy_may_change_host_and_prefix(running):
         mode http\n bind 127.0.0.1:{port}
         option forwardfor\n http-request set-header Host inner.test\n http-request replace-path /hub(.*) \\1
         server draco 127.0.0.1:{node.ports['http']}\n""")
-    Foreign(running, ["haproxy", "-f", f"{node.directory}/proxy.cfg"], port)
+    Foreign(running, ["/usr/sbin/haproxy", "-f", f"{node.directory}/proxy.cfg"], port)
     it = Run(node, [ODD], len(content))
     check(it.url(ODD).startswith(f"http://127.0.0.1:{port}/hub/objects/"), "the URL names the proxy")
     check(Upload(it.url(ODD)).send(content + b"x").status() == 413, "an early refusal passes it")

@@ -335,11 +335,13 @@ def the_cause_of_a_failure_is_named(running):
     wait_for("the last line", lambda: '"/silent"' in log.read_text() and log.read_text().endswith("\n"), 60)
     lines = {line["path"]: line for line in map(json.loads, log.read_text().splitlines())}
     said = {path: (lines[path]["status"], lines[path].get("auth")) for path in wanted}
+    refused = said["/app/2000"] == (503, "invalid")  # a newer HAProxy refuses that status itself
+    wanted.update({"/app/2000": said["/app/2000"]} if refused else {})
     check(said == wanted, f"the access log has {said}")
     check(lines["/silent"]["flags"] == "SH", "and a target's failure in the second pass")
     check([door.fuse.metric(f'fuse_auth_failures_total{{cause="{cause}"}}')
-           for cause in ("error", "invalid", "timeout", "unreachable", "internal")] == [3, 2, 1, 1, 0],
-          "each cause is counted")
+           for cause in ("error", "invalid", "timeout", "unreachable", "internal")] ==
+          [3 - refused, 2 + refused, 1, 1, 0], "each cause is counted")
     wait_for("the log", lambda: '"route":"nobody","cause":"unreachable"' in door.fuse.output(), 60)
     wait_for("the end of the connection to the silent server", lambda: ("closed" in guard.seen) == any(
         seen[1] == "/slow/hang" for seen in guard.seen), 45)

@@ -16,8 +16,15 @@ FIBMAP = 1  # linux/fs.h: where a block of a file stands
 PUNCH_HOLE, KEEP_SIZE = 2, 1  # linux/falloc.h
 
 
+def skip_without_root():
+    if os.geteuid() != 0:
+        print("skipped: needs root, to mount a file system")
+        sys.exit(77)
+
+
 def private_mounts():
     """Start this program again in a mount namespace of its own: its mounts end with it."""
+    skip_without_root()
     if "DRAFT_PRIVATE_MOUNTS" not in os.environ:
         os.environ["DRAFT_PRIVATE_MOUNTS"] = "1"
         os.execvp("unshare", ["unshare", "--mount", sys.executable, *sys.argv])
@@ -47,6 +54,7 @@ class Small:
     """A tmpfs where a node keeps its data, with a file that takes most of the room."""
 
     def __init__(self, path, size, filler):
+        skip_without_root()
         self.path, self.filler = path, f"{path}/filler"
         os.makedirs(path)
         done = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "draft-test", path],

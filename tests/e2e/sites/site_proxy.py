@@ -46,7 +46,7 @@ def a_site_dials_through_a_proxy_or_else_directly(running):
     (folder / "config").write_text("global\nmaxconn 20\nfrontend shared\nbind 127.0.0.1:443\n"
                                    + recipe.split("\n\n")[0]
                                    + f"\nbackend sites\nserver one {CENTRE}:{centre.port}\n")
-    running.add(processes.Server(["haproxy", "-f", f"{folder}/config"], log=f"{folder}/log"))
+    running.add(processes.Server(["/usr/sbin/haproxy", "-f", f"{folder}/config"], log=f"{folder}/log"))
     proxy = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
     threading.Thread(target=proxy.serve_forever, daemon=True).start()
     site = centre.site("a", start=False)

@@ -176,10 +176,11 @@ static void a_haproxy_that_cannot_be_reached_any_more_is_replaced(void **state)
     struct fuse_master after;
     site_start(2, 1, route(.name = "web", .service = "web"));
     struct fuse_master before = site_master();
-    assert_int_not_equal(test_shell("haproxy -W -D -f '%s/haproxy.cfg' -p '%s/other.pid' -S "
-                                    "'%s/master.sock,mode,600' 2>/dev/null",
-                                    site.home, site.home, site.home),
-                         0);
+    assert_int_not_equal(
+        test_shell("PATH=$PATH:/usr/sbin haproxy -W -D -f '%s/haproxy.cfg' -p '%s/other.pid' -S "
+                   "'%s/master.sock,mode,600' 2>/dev/null",
+                   site.home, site.home, site.home),
+        0);
     assert_int_not_equal(fuse_master_look(site.home, &after, NULL), 0);
     site_add_instance("web", 1);
     site_remove_instance("web", 0);
@@ -213,7 +214,7 @@ static const char *write_picky(void)
         "  echo \"[ALERT]    (1) : config : parsing [$3:7] : poison is not to be had.\" >&2\n"
         "  exit 1\n"
         "fi\n"
-        "exec haproxy \"$@\"\n";
+        "PATH=$PATH:/usr/sbin exec haproxy \"$@\"\n";
     const char *path = test_write_file(test_printf("%s/picky", site.dir), V(script));
     assert_ok(chmod(path, 0700));
     return path;

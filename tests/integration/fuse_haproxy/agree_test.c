@@ -35,6 +35,7 @@ static pid_t spawn(const char *flag)
     pid_t pid = fork();
     if (pid == 0) {
         execlp("haproxy", "haproxy", flag, "-q", "-f", path, (char *)NULL);
+        execl("/usr/sbin/haproxy", "haproxy", flag, "-q", "-f", path, (char *)NULL);
         _exit(127);
     }
     assert_true(pid > 0);

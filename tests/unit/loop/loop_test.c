@@ -312,11 +312,6 @@ static void a_child_can_be_signalled_with_its_whole_group(void **state)
     test_wait_until(r.done >= 1);
     assert_int_equal(r.signal, SIGTERM);
 }
-static int kill_it(void *data)
-{
-    chassis_child_kill(((struct run *)data)->child, SIGKILL);
-    return 0;
-}
 static void a_program_that_is_not_there_is_a_clear_error(void **state)
 {
     const char *const argv[] = {"/no/such/program", NULL};
