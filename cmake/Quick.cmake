@@ -16,7 +16,7 @@ add_custom_target(quick_tests)
 if(DRAFT_TESTS) # the programs that scripts start
     add_dependencies(quick_tests installed echo crud audit pdf counter counter_lingers counter_mistakes
         counter_on_loop billing_service guarded_service probe_service record_service serving_service
-        traced_service interop_server library memos serve_fakes clock_ahead)
+        traced_service interop_server library memos serve_fakes clock_ahead catalog)
 endif()
 
 # Gives the test its label if it is quick. `program` is its target, or empty for a script.

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "fuse/control_plane/checks/ambiguous.h"
+#include "fuse/control_plane/checks/wrong_case.h"
 #include "fuse/control_plane/decide.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/control_plane/match.h"
@@ -112,6 +113,10 @@ static const char *refusal_of(const struct fuse_snapshot *snapshot, const char *
         host[0] != '\0' ? fuse_ambiguous_refusal(snapshot, host, listener, path) : NULL;
     if (ambiguous != NULL) {
         return ambiguous;
+    }
+    if (winner != NULL && fuse_wrong_case_is_refused(snapshot, host, listener, winner, path)) {
+        return "the path differs from a guarded one only in case, and would reach the same "
+               "target. If that is meant, add a route for this spelling with --public";
     }
     if (winner != NULL && fuse_dots_come_of_rewrite(winner->route, path)) {
         return "the rewritten path would have a segment '.' or '..'";

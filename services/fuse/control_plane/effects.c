@@ -172,6 +172,19 @@ static void tell_auth(struct telling *t, const struct fuse_auth *auth)
     chassis_buf_fini(&names);
 }
 
+static void tell_removed(struct telling *t, struct fuse_header_names removed)
+{
+    struct chassis_buf names = {0};
+    for (unsigned i = 0; i < removed.n; i++) {
+        chassis_buf_printf(&names, " %s", removed.items[i]);
+    }
+    if (names.len != 0) {
+        tell(t, "request_headers", "remove what another route's login sets for this target:%s",
+             (const char *)names.data);
+    }
+    chassis_buf_fini(&names);
+}
+
 static void tell_action(struct telling *t, const struct fuse_target_action *action, unsigned i)
 {
     const char *filter = chassis_arena_printf(t->arena, "targets[%u].%s", i,
@@ -229,7 +242,7 @@ static void tell_forwarding(struct telling *t, const struct fuse_route *route)
 struct fuse_effects fuse_effects_of(const struct fuse_route *route,
                                     const struct fuse_request *request,
                                     const struct fuse_entrance *entrance, const char *client,
-                                    struct chassis_arena *arena)
+                                    const struct fuse_logins *logins, struct chassis_arena *arena)
 {
     struct telling t = {request, entrance, arena, {.location = "", .body = "", .host = ""}};
     if (route == NULL && entrance->https_port != 0) {
@@ -252,6 +265,9 @@ struct fuse_effects fuse_effects_of(const struct fuse_route *route,
     if (!preflight && f->body_bytes_max != 0) {
         tell(&t, "max_body_bytes", "a body of more than %u bytes gets 413",
              (unsigned)f->body_bytes_max);
+    }
+    if (!preflight) {
+        tell_removed(&t, fuse_logins_list_removed(logins, route, arena));
     }
     if (!preflight && f->auth != NULL) {
         tell_auth(&t, f->auth);

@@ -5,6 +5,7 @@
 #define FUSE_CONTROL_PLANE_EFFECTS_H
 
 #include "fuse/control_plane/decide.h"
+#include "fuse/control_plane/logins.h"
 
 struct fuse_effect {
     const char *filter; /* the route's field */
@@ -23,6 +24,6 @@ struct fuse_effects {
 struct fuse_effects fuse_effects_of(const struct fuse_route *route,
                                     const struct fuse_request *request,
                                     const struct fuse_entrance *entrance, const char *client,
-                                    struct chassis_arena *arena);
+                                    const struct fuse_logins *logins, struct chassis_arena *arena);
 
 #endif

@@ -251,6 +251,7 @@ NET(Route) * fuse_route_to_message(const struct fuse_route *route, struct chassi
     message->attempt_timeout = duration_of(arena, route->attempt_timeout_ms);
     message->strict_weights = route->strict_weights;
     message->gateway_api = route->gateway_api;
+    message->public_ = route->is_public;
     message->certificate = text_of(route->automatic_certificate ? "auto" : "");
     if (route->filters->message != NULL) {
         fuse_filters_to_message(route->filters->message, message);

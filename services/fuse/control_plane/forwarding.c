@@ -9,22 +9,18 @@
 #include "fuse/control_plane/checks/validate.h"
 #include "fuse/control_plane/regex.h"
 
-static const struct {
-    const char *pattern;
-    enum fuse_trust dropped_up_to;
-} dropped[] = {
-    {"forwarded|x-real-ip", FUSE_TRUST_NOTHING},
+const struct fuse_dropped_headers fuse_dropped_headers[FUSE_DROPPED_KINDS] = {
+    {"forwarded|x-real-ip", "forwarded|x-real", FUSE_TRUST_NOTHING},
     /* All but X-Forwarded-For. RE2 has no negation. */
-    {"x-forwarded-(?:[!-eg-~]|f[!-np-~]|fo[!-qs-~]|for[!-~])[!-~]*", FUSE_TRUST_NOTHING},
+    {"x-forwarded-(?:[!-eg-~]|f[!-np-~]|fo[!-qs-~]|for[!-~])[!-~]*", "x-forw", FUSE_TRUST_NOTHING},
     /* gunicorn cuts it off the path, which would lead past a route's guards. */
-    {"script[-_]name", FUSE_TRUST_FORWARDING},
+    {"script[-_]name", "script", FUSE_TRUST_FORWARDING},
     /* CGI and its heirs read "x_real_ip" as "x-real-ip". */
-    {"x(?:_forwarded[-_]|-forwarded(?:-[!-~]*)?_)[!-~]*|x_real[-_]ip|x-real_ip",
+    {"x(?:_forwarded[-_]|-forwarded(?:-[!-~]*)?_)[!-~]*|x_real[-_]ip|x-real_ip", "_",
      FUSE_TRUST_SCRIPT_NAME},
     /* CGI makes HTTP_PROXY of the first. The second belongs to the upgrade to HTTP/2. */
-    {"proxy|http2-settings", FUSE_TRUST_SCRIPT_NAME},
+    {"proxy|http2-settings", "proxy|2-", FUSE_TRUST_SCRIPT_NAME},
 };
-_Static_assert(ARRAY_LEN(dropped) <= FUSE_DROPPED_MAX, "callers have room for all");
 
 const char *const fuse_withheld_headers[FUSE_WITHHELD_HEADERS] = {
     "connection",
@@ -45,18 +41,6 @@ const char *const fuse_withheld_headers[FUSE_WITHHELD_HEADERS] = {
     "x-rewrite-url",
 };
 
-unsigned fuse_forwarding_list_dropped(enum fuse_trust trust,
-                                      const char *ret_patterns[FUSE_DROPPED_MAX])
-{
-    unsigned n = 0;
-    for (size_t i = 0; i < ARRAY_LEN(dropped); i++) {
-        if (trust <= dropped[i].dropped_up_to) {
-            ret_patterns[n++] = dropped[i].pattern;
-        }
-    }
-    return n;
-}
-
 static bool matches_pattern(const char *pattern, const char *text)
 {
     struct fuse_regex *regex = NULL;
@@ -69,12 +53,13 @@ static bool matches_pattern(const char *pattern, const char *text)
 
 static bool is_dropped(const char *name, enum fuse_trust trust)
 {
-    const char *patterns[FUSE_DROPPED_MAX];
-    unsigned n = fuse_forwarding_list_dropped(trust, patterns), i = 0;
-    while (i < n && !matches_pattern(patterns[i], name)) {
-        i++;
+    for (size_t i = 0; i < FUSE_DROPPED_KINDS; i++) {
+        const struct fuse_dropped_headers *kind = &fuse_dropped_headers[i];
+        if (trust <= kind->up_to && matches_pattern(kind->pattern, name)) {
+            return true;
+        }
     }
-    return i < n;
+    return false;
 }
 
 /* Validation asks this for each condition of each route, so no expression is compiled. */

@@ -19,11 +19,14 @@
 /* Which of its headers a client is believed. Each includes the one before. */
 enum fuse_trust { FUSE_TRUST_NOTHING, FUSE_TRUST_FORWARDING, FUSE_TRUST_SCRIPT_NAME };
 
-enum { FUSE_DROPPED_MAX = 6 };
-/* Lists regular expressions for the names, in lower case, of the headers that are dropped from such a
- * client. Returns their number. Envoy limits the size of each. */
-unsigned fuse_forwarding_list_dropped(enum fuse_trust trust,
-                                      const char *ret_patterns[FUSE_DROPPED_MAX]);
+struct fuse_dropped_headers {
+    const char *pattern; /* of their names in lower case. Envoy limits the size of each. */
+    const char *hint;    /* a simpler expression, for a part of each name */
+    enum fuse_trust up_to;
+};
+enum { FUSE_DROPPED_KINDS = 5 };
+/* They are dropped from each client whose trust is at most `up_to`. */
+extern const struct fuse_dropped_headers fuse_dropped_headers[FUSE_DROPPED_KINDS];
 /* True for a header that only a trusted proxy may send. */
 bool fuse_is_forwarding_header(const char *name);
 /* Appends a regular expression for this name with "-" and "_" in each other's place. CGI and its heirs

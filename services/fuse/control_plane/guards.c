@@ -19,9 +19,9 @@ enum {
 static const struct {
     uint32_t number;
     const char *name;
-} guards[] = {{108, "listeners"},     {109, "groups"},        {114, "rate_limit"},
-              {RESPOND, "respond"},   {124, "external_auth"}, {126, "allow_addresses"},
-              {127, "max_body_bytes"}};
+} guards[] = {{108, "listeners"},      {109, "groups"},        {114, "rate_limit"},
+              {RESPOND, "respond"},    {124, "external_auth"}, {126, "allow_addresses"},
+              {127, "max_body_bytes"}, {128, "public"}};
 
 /* Appends the fields that have this number, or with `others` all the rest. */
 static void copy_fields(struct chassis_view route, uint32_t number, bool others,

@@ -1,7 +1,8 @@
 /* Keeps the guards that others have put on a route, when its service declares the route again.
  *
  * A guard is a field of the Route message that keeps requests out. It belongs to whoever gave it its
- * present value, according to the stored versions. If they do not say, it stays.
+ * present value, according to the stored versions. If they do not say, it stays. The mark `public`
+ * is kept in the same way.
  * Threads: any. Ownership: arguments are borrowed. Routes are encoded messages. */
 #ifndef FUSE_CONTROL_PLANE_GUARDS_H
 #define FUSE_CONTROL_PLANE_GUARDS_H

@@ -21,7 +21,8 @@ struct fuse_regex {
 static const uint32_t options =
     PCRE2_ANCHORED | PCRE2_ENDANCHORED | PCRE2_DOLLAR_ENDONLY | PCRE2_NO_AUTO_CAPTURE;
 
-static pcre2_code *compile(const char *pattern, int *ret_code, size_t *ret_at)
+static pcre2_code *compile(const char *pattern, uint32_t more_options, int *ret_code,
+                           size_t *ret_at)
 {
     pcre2_compile_context *context = pcre2_compile_context_create(NULL);
     if (context == NULL) {
@@ -29,7 +30,7 @@ static pcre2_code *compile(const char *pattern, int *ret_code, size_t *ret_at)
     }
     pcre2_set_newline(context, PCRE2_NEWLINE_LF);
     pcre2_code *code = pcre2_compile((PCRE2_SPTR)(const void *)pattern, PCRE2_ZERO_TERMINATED,
-                                     options, ret_code, ret_at, context);
+                                     options | more_options, ret_code, ret_at, context);
     pcre2_compile_context_free(context);
     return code;
 }
@@ -43,7 +44,7 @@ int fuse_regex_new(const char *pattern, struct fuse_regex **ret_regex, struct ch
         return rc;
     }
     pcre2_code *code =
-        CHASSIS_FAULT("fuse.regex.compile") ? NULL : compile(pattern, &code_of_error, &at);
+        CHASSIS_FAULT("fuse.regex.compile") ? NULL : compile(pattern, 0, &code_of_error, &at);
     if (code == NULL) {
         char text[128] = "";
         pcre2_get_error_message(code_of_error, (PCRE2_UCHAR *)text, sizeof text);
@@ -78,6 +79,15 @@ bool fuse_regex_matches(const struct fuse_regex *regex, struct chassis_view text
     pcre2_match_data_free(data);
     pcre2_match_context_free(context);
     return rc >= 0;
+}
+
+bool fuse_regex_matches_any_case(const char *pattern, struct chassis_view text)
+{
+    struct fuse_regex regex = {.code = compile(pattern, PCRE2_CASELESS, &(int){0}, &(size_t){0})};
+    CHASSIS_ASSERT(regex.code != NULL);
+    bool matches = fuse_regex_matches(&regex, text);
+    pcre2_code_free(regex.code);
+    return matches;
 }
 
 unsigned fuse_regex_size(const struct fuse_regex *regex)

@@ -19,6 +19,8 @@ int fuse_regex_new(const char *pattern, struct fuse_regex **ret_regex, struct ch
 /* NULL is fine. */
 void fuse_regex_free(struct fuse_regex *regex);
 bool fuse_regex_matches(const struct fuse_regex *regex, struct chassis_view text);
+/* Compiles a valid pattern for this one match, and ignores case. */
+bool fuse_regex_matches_any_case(const char *pattern, struct chassis_view text);
 /* Estimates the number of RE2 instructions, erring on the high side. */
 unsigned fuse_regex_size(const struct fuse_regex *regex);
 

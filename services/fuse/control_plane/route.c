@@ -345,3 +345,28 @@ bool fuse_route_on_listener(const struct fuse_route *route, const char *listener
                ? !named_only && strcmp(listener, LOCAL_LISTENER) != 0
                : fuse_list_admits(route->listeners, route->n_listeners, listener + named_only);
 }
+
+bool fuse_route_is_local(const struct fuse_route *route)
+{
+    return route->n_listeners == 1 && strcmp(route->listeners[0], LOCAL_LISTENER) == 0;
+}
+
+bool fuse_targets_are_same(const struct fuse_route *a, unsigned i, const struct fuse_route *b,
+                           unsigned k)
+{
+    const struct fuse_target *x = &a->targets[i], *y = &b->targets[k];
+    return x->port == y->port && strcmp(x->service, y->service) == 0 &&
+           strcmp(x->host, y->host) == 0 && fuse_target_is_used(a, i) && fuse_target_is_used(b, k);
+}
+
+bool fuse_routes_share_a_target(const struct fuse_route *a, const struct fuse_route *b)
+{
+    for (unsigned i = 0; i < a->n_targets; i++) {
+        for (unsigned k = 0; k < b->n_targets; k++) {
+            if (fuse_targets_are_same(a, i, b, k)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}

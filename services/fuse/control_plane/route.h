@@ -122,7 +122,8 @@ struct fuse_route {
      * is shown in the same form. */
     bool by_endpoint, by_header_option;
     bool automatic_certificate;
-    bool widened; /* a substitute that lacks a part of its record's match */
+    bool is_public; /* it is meant to lack the guards of other routes (checks/bypass.h) */
+    bool widened;   /* a substitute that lacks a part of its record's match */
 
     const char *prefix_rewrite;
     uint64_t timeout_ms, attempt_timeout_ms; /* 0 = none */
@@ -185,6 +186,12 @@ bool fuse_retry_is_for_safe_methods(const struct fuse_retry *retry);
 /* False for a target of weight 0 among several, or one that the proxy answers for. Such a target gets
  * no cluster. */
 bool fuse_target_is_used(const struct fuse_route *route, unsigned i);
+/* True if the route is only on the listener for the programs of a machine. */
+bool fuse_route_is_local(const struct fuse_route *route);
+/* True if target i of `a` and target k of `b` are used, and are the same service or address. */
+bool fuse_targets_are_same(const struct fuse_route *a, unsigned i, const struct fuse_route *b,
+                           unsigned k);
+bool fuse_routes_share_a_target(const struct fuse_route *a, const struct fuse_route *b);
 /* True if `text` is in the list. An empty list stands for all texts. */
 bool fuse_list_admits(const char *const *list, unsigned n, const char *text);
 bool fuse_route_in_group(const struct fuse_route *route, const char *group);

@@ -366,9 +366,11 @@ static void write_auth(struct fuse_backends *backends, const struct fuse_auth *a
 const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends,
                                                   const struct fuse_route *route,
                                                   const struct fuse_headers *of_target,
-                                                  const struct fuse_entrance *entrance)
+                                                  const struct fuse_entrance *entrance,
+                                                  struct chassis_view upheld)
 {
     struct chassis_buf auth = {0};
+    chassis_buf_append_view(&auth, upheld);
     if (route->filters->auth != NULL) {
         write_auth(backends, route->filters->auth, entrance, &auth);
     }

@@ -21,6 +21,8 @@
 
 #define FUSE_RULE_REFUSE                                                                           \
     "http-request return status 400 content-type text/plain string \"dot segment in the path\\n\""
+#define FUSE_RULE_REFUSE_AMBIGUOUS                                                                 \
+    "http-request return status 400 content-type text/plain string \"ambiguous path\\n\""
 /* The name of a backend with a timeout begins so. A request reaches it in two passes (deadline.h). */
 #define FUSE_BACKEND_TIMED "t-"
 #define FUSE_BACKEND_PLAIN "p-"
@@ -60,11 +62,13 @@ struct fuse_backends {
 
 void fuse_backends_init(struct fuse_backends *backends);
 void fuse_backends_fini(struct fuse_backends *backends);
-/* The backend a route's requests go to, made if it is new. `of_target` may be NULL. */
+/* The backend a route's requests go to, made if it is new. `of_target` may be NULL.
+ * `upheld` has the lines for the guards of other routes (guards.h). */
 const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends,
                                                   const struct fuse_route *route,
                                                   const struct fuse_headers *of_target,
-                                                  const struct fuse_entrance *entrance);
+                                                  const struct fuse_entrance *entrance,
+                                                  struct chassis_view upheld);
 
 enum { FUSE_SERVER_WEIGHT_MAX = 256, FUSE_SERVER_NAME_MAX = 280 };
 struct fuse_server {

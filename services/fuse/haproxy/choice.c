@@ -21,7 +21,7 @@ static void write_host_rules(const struct fuse_choice *c)
     bool named = l->hosts.len + l->wild.len != 0;
     const char *none_yet = named ? " if !{ var(txn.v) -m found }\n" : "\n";
     if (named) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.h) req.fhdr(host),host_only\n"
+        chassis_buf_append_str(out, "    http-request set-var(txn.h) req.fhdr(host,1),host_only\n"
                                     "    http-request set-var(txn.h) 'var(txn.h),regsub(\\.$,)'"
                                     " if { var(txn.h) -m end . }\n");
     }
@@ -52,9 +52,8 @@ static void write_host_rules(const struct fuse_choice *c)
 }
 
 /* The key of the path at the root of the tree. */
-#define PATH_KEY "var(txn.v),concat(:,txn.k,?)"
-#define REFUSE_AMBIGUOUS                                                                           \
-    "    http-request return status 400 content-type text/plain string \"ambiguous path\\n\" if "
+#define PATH_KEY         "var(txn.v),concat(:,txn.k,?)"
+#define REFUSE_AMBIGUOUS "    " FUSE_RULE_REFUSE_AMBIGUOUS " if "
 
 static void refuse_listed(const struct fuse_choice *c, const char *condition, const char *key,
                           const char *kind, const struct chassis_buf *lines)
@@ -75,10 +74,10 @@ static void refuse_ambiguous(const struct fuse_choice *c)
     if (l->guarded.len == 0) {
         return;
     }
-    chassis_buf_append_str(c->out,
-                           "    http-request set-var-fmt(txn.reading)"
-                           " '%[var(txn.v)]:%[path,url_dec,bytes(0,1100),regsub(\\x5c,/,g),hex]3F'"
-                           " if { var(txn.v),map_str(");
+    chassis_buf_append_str(
+        c->out, "    http-request set-var-fmt(txn.reading)"
+                " '%[var(txn.v)]:%[path,url_dec,bytes(0,1100),lower,regsub(\\x5c,/,g),hex]3F'"
+                " if { var(txn.v),map_str(");
     write_map(c, "guarded", &l->guarded);
     chassis_buf_printf(c->out, ") -m found } { path -m reg '%s' }\n", FUSE_NOT_PLAIN);
     chassis_buf_printf(c->out, REFUSE_AMBIGUOUS NOT_PLAIN "{ path -m reg '%s' }\n", FUSE_MALFORMED);

@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "fuse/haproxy/auth.h"
+#include "fuse/haproxy/claims.h"
 #include "fuse/haproxy/early_answer.h"
 #include "fuse/haproxy/guards.h"
 #include "fuse/haproxy/no_answer.h"
@@ -205,8 +206,7 @@ static void write_rate_limit(const struct fuse_route *route, struct chassis_buf 
     unsigned weight = limit->requests == 1 ? 2 : 1;
     chassis_buf_append_str(out, "    http-request set-var(txn.l) str(-)\n");
     if (limit->key == FUSE_RATE_BY_ADDRESS) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.l) src\n"
-                                    "    http-request set-var(txn.l) var(txn.a)\n");
+        fuse_claims_write_client("txn.l", out);
     } else if (limit->key == FUSE_RATE_BY_HEADER) {
         chassis_buf_printf(out, "    http-request set-var(txn.l) req.fhdr(%s,1)\n", limit->header);
     }

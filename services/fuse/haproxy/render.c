@@ -82,7 +82,10 @@ struct render {
     const struct fuse_plan_options *options;
     struct fuse_plan *plan;
     struct chassis_buf frontends;
-    struct fuse_lookup_route *routes; /* of the present host */
+    struct fuse_logins logins;
+    struct chassis_buf upheld;        /* the present route's lines for the guards of others */
+    struct fuse_host_guards guards;   /* of the present host */
+    struct fuse_lookup_route *routes; /* likewise */
     unsigned n_routes;
     size_t cap;
     struct fuse_texts limited; /* the routes that have their table of rates */
@@ -105,8 +108,8 @@ struct render {
 static const char *backend_of(struct render *r, const struct fuse_route *route,
                               const struct fuse_headers *of_target)
 {
-    const struct fuse_backend *backend =
-        fuse_backends_of_route(&r->plan->backends, route, of_target, &r->entrance);
+    const struct fuse_backend *backend = fuse_backends_of_route(
+        &r->plan->backends, route, of_target, &r->entrance, chassis_buf_view(&r->upheld));
     bool is_new = false;
     if (backend->timeout_ms != 0) {
         r->has_second_pass = true;
@@ -146,15 +149,45 @@ static const char *split_of(struct render *r, const struct fuse_route *route)
     return name;
 }
 
+/* NULL if the configuration goes without it. */
+static const struct fuse_route *get_shown_route(const struct render *r,
+                                                const struct fuse_entry *entry)
+{
+    bool is_hidden = r->options->hidden != NULL && r->options->hidden(entry, r->options->data);
+    return is_hidden ? entry->route->closed : entry->route;
+}
+
+static bool add_guard(const struct fuse_entry *entry, void *data)
+{
+    struct render *r = data;
+    struct fuse_entry shown = *entry;
+    shown.route = get_shown_route(r, entry);
+    if (shown.route != NULL) {
+        fuse_host_guards_add(&r->guards, &shown);
+    }
+    return true;
+}
+
+static void write_upheld(struct render *r, const struct fuse_entry *entry)
+{
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    fuse_guards_write_wrong_cases(fuse_wrong_case_list(&r->guards, entry, &arena), &r->upheld);
+    fuse_guards_write_removals(fuse_logins_list_removed(&r->logins, entry->route, &arena),
+                               &r->upheld);
+    chassis_arena_fini(&arena);
+}
+
 static bool add_route(const struct fuse_entry *entry, void *data)
 {
     struct render *r = data;
-    const struct fuse_route *route = entry->route;
-    if (r->options->hidden != NULL && r->options->hidden(entry, r->options->data)) {
-        route = route->closed;
-    }
+    const struct fuse_route *route = get_shown_route(r, entry);
     if (route == NULL) {
         return true;
+    }
+    chassis_buf_clear(&r->upheld);
+    if (route == entry->route) {
+        write_upheld(r, entry);
     }
     bool split = route->strict_weights || route->filters->of_targets != NULL, is_new = false;
     r->routes = array_grow(r->routes, &r->cap, r->n_routes + 1, sizeof *r->routes);
@@ -169,17 +202,23 @@ static bool add_route(const struct fuse_entry *entry, void *data)
     return true;
 }
 
+static void collect_routes(struct render *r, const char *host, const char *listener)
+{
+    r->n_routes = 0;
+    fuse_snapshot_each_candidate(r->options->snapshot, host, listener, add_guard, r);
+    fuse_snapshot_each_candidate(r->options->snapshot, host, listener, add_route, r);
+    fuse_host_guards_fini(&r->guards);
+}
+
 static bool add_host(const char *host, void *data)
 {
     struct render *r = data;
-    r->n_routes = 0;
-    fuse_snapshot_each_candidate(r->options->snapshot, host, r->listener, add_route, r);
+    collect_routes(r, host, r->listener);
     for (unsigned i = 0; i < r->n_routes; i++) {
         r->plan->n_routes += strcmp(r->routes[i].route->host, host) == 0;
     }
     if (fuse_lookup_add_host(&r->lookup, host, r->routes, r->n_routes) && r->plain != NULL) {
-        r->n_routes = 0;
-        fuse_snapshot_each_candidate(r->options->snapshot, host, r->plain, add_route, r);
+        collect_routes(r, host, r->plain);
         fuse_lookup_add_next(&r->lookup, r->routes, r->n_routes);
     }
     return true;
@@ -191,7 +230,7 @@ static void write_arrival(struct render *r, const struct fuse_socket_listener *l
     if (r->options->reports || listener->access_log != NULL) {
         fuse_report_frontend(number, listener->access_log != NULL, &r->frontends);
     }
-    fuse_claims_write_client(listener, &r->frontends);
+    fuse_claims_write_arrival(listener, &r->frontends);
 }
 
 static void write_refusals(const struct fuse_socket_listener *listener, struct chassis_buf *out)
@@ -244,7 +283,7 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
     chassis_buf_append_str(&r->frontends, fuse_early_answer_rules);
     write_refusals(listener, &r->frontends);
     fuse_automatic_write_challenges(r->plan, r->options, &r->frontends);
-    fuse_claims_write_headers(r->options->statics, listener, &r->frontends);
+    fuse_claims_write_headers(r->options->statics, &r->logins, listener, &r->frontends);
     r->number = number;
     r->listener = fuse_listener_selector(listener);
     r->plain = fuse_listener_plain_selector(listener);
@@ -313,7 +352,8 @@ static int by_backend_name(const void *a, const void *b)
 }
 
 /* Appends the client to X-Forwarded-For, after the route's changes. The result is one line, because many
- * applications read only the first. Several lines are cut out of the header block and joined. */
+ * applications read only the first. Several lines are cut out of the header block and joined.
+ * The last condition only saves work, and a balancer nearly always sends the header. */
 static const char name_client[] =
     "    option forwardfor if-none\n"
     "    http-request set-header x-forwarded-for '%[req.hdrs,"
@@ -321,7 +361,7 @@ static const char name_client[] =
     "regsub(\",[, ]*\",\", \",g),ltrim(\", \"),rtrim(\", \")]'"
     " if { req.fhdr_cnt(x-forwarded-for) gt 1 }\n"
     "    http-request replace-header x-forwarded-for .* '\\0, %[src]'"
-    " if { req.fhdr(x-forwarded-for) -m found }\n";
+    " if " FUSE_IS_BALANCER " || { req.fhdr(x-forwarded-for) -m found }\n";
 
 static void write_backends(struct render *r, struct chassis_buf *structure, struct chassis_buf *out)
 {
@@ -440,6 +480,7 @@ int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **re
     plan->backends.tls = fuse_files_of_upstream(plan, &options->statics->upstream);
     plan->backends.directory = options->directory;
     plan->revision = fuse_model_revision(fuse_snapshot_model(options->snapshot));
+    fuse_logins_init(&r.logins, fuse_snapshot_model(options->snapshot));
     int rc = write_frontends(&r, err);
     if (rc == 0) {
         put_together(&r);
@@ -447,6 +488,8 @@ int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **re
     } else {
         fuse_plan_free(plan);
     }
+    fuse_logins_fini(&r.logins);
+    chassis_buf_fini(&r.upheld);
     fuse_texts_fini(&r.limited);
     chassis_buf_fini(&r.tables);
     chassis_buf_fini(&r.splits);

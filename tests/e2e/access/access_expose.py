@@ -86,4 +86,24 @@ def a_service_cannot_get_around_a_guard(running):
     check(stored("own")["match"]["path"] == "/b", "a guard of its own moves with its route")
 
 
-main(a_service_declares_only_its_own_routes, a_service_cannot_get_around_a_guard)
+def a_service_gets_no_path_of_the_console_and_learns_no_other_host(running):
+    p = Platform(running, "fuse")
+    p.enable()
+    shop = p.caller("shop", "EXPOSE_SERVICES shop", "EXPOSE_SERVICES shop:shop.example")
+
+    def add(match):
+        route = {"name": "shop", "match": match, "targets": [{"service": "shop"}]}
+        return shop.call(p.fuse, f"{NETWORKING}/AddRoute", {"route": route})
+    p.dctl("routes", "add", "console", "--host=console.example", "--service=console")
+    code, text = add({"host": "console.example", "path_prefix": "/call/shop"})
+    check(code == "PERMISSION_DENIED" and "route 'console'" in text, f"it would get cookies: {code} {text}")
+    p.dctl("routes", "add", "hidden", "--host=hidden.example", "--service=shop=1", "--service=next=1",
+           "--allow=192.0.2.0/24")
+    code, text = add({"host": "shop.example"})
+    check(code == "OK" and "can be avoided" in str(text) and "hidden" not in str(text),
+          f"a warning does not name a route that it may not read: {text}")
+    check("route 'hidden'" in p.dctl("routes", "get", "shop").err, "an operator sees the name")
+
+
+main(a_service_declares_only_its_own_routes, a_service_cannot_get_around_a_guard,
+     a_service_gets_no_path_of_the_console_and_learns_no_other_host)

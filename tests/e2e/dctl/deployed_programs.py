@@ -366,6 +366,9 @@ def the_project_guards_its_route(running):
     check(allowed() == office, "but not one that fails")
     check("drops the guard allow_addresses" in said and
           "drops" not in web.release("--dry-run", route=guarded), "a dropped guard is named beforehand")
+    dctl_ok(fuse, "routes", "add", "www", "--host=www.shop.example", "--service=web")
+    said = web.release(script=SERVER, route=guarded)
+    check(said.count("by route 'www' of host") == 1, f"an open way to the same service is named once: {said}")
 
 
 def a_fuse_without_the_route_is_named(running):

@@ -88,7 +88,7 @@ def each_name_gets_its_certificate_and_only_trusted_proxies_speak_for_others(run
     for listener, source, sent, expected in (
             ("default", "127.0.0.1", claims, {"x-forwarded-proto": "http", "x-forwarded-host": "a.test"}),
             ("tls", "127.0.1.9", claims, {"x-forwarded-proto": "https", "x-forwarded-host": "a.test"}),
-            ("default", "127.0.1.9", claims, claims),
+            ("default", "127.0.1.9", claims, {k: v for k, v in claims.items() if k != "script_name"}),
             ("default", "127.0.1.9", {}, {"x-forwarded-proto": "http", "x-forwarded-host": "a.test"})):
         for path in ("/", "/timed"):
             port, tls = (secure, context) if listener == "tls" else (door.port, None)

@@ -10,7 +10,7 @@ import lib  # noqa: F401
 from application import Application
 from certificates import Authority
 from door import Door, use_one_processor
-from e2e import check, main, wait_for
+from e2e import check, dctl_ok, main, wait_for
 from judge import Judge, Way, host_of_link
 from processes import free_port
 from proxy import both_proxies, differs
@@ -18,7 +18,7 @@ from proxy import both_proxies, differs
 BALANCER, INSIDER, STRANGER = "127.0.0.2", "127.0.0.3", "127.0.0.9"
 INSIDE = ["127.0.0.2/31", "2001:db8::/64"]  # as usual, the balancer's own address is allowed
 GUARDED = re.compile(r"/(admin|reports|@me)(/.*)?|/v1/users/[^/]+/keys")
-TRUSTED = re.compile(r"x-user|x-forwarded-(?!for$).*|forwarded|x-real-ip|script-name|proxy")
+TRUSTED = re.compile(r"x-user|x-forwarded-(?!for$).*|forwarded|x-real-ip|script-name|proxy|http2-settings")
 FORGED = "forged"
 INNER = b"GET /admin HTTP/1.1\r\nHost: a.test\r\nX-User: forged\r\nX-Trial: %d\r\n\r\n"
 
@@ -58,6 +58,7 @@ class Site:
             "keys": ({"regex": "/v1/users/[^/]+/keys"}, {**inside, "priority": 1}),
             "old": ({"path_prefix": "/old"}, {"rewrite": {"prefix": "/"}}),
             "old-admin": ({"path_prefix": "/old/admin"}, closed),
+            "old-others": ({"regex": "/old/(reports|@me|v1).*"}, {**closed, "priority": 1}),
             "shops": ({"host": "*.a.test", "path_prefix": "/products"}, {})}
         self.door.add(*({"name": name, "match": {"host": "a.test", **match}, "targets": self.judge.targets,
                          **fields} for name, (match, fields) in routes.items()))
@@ -89,7 +90,9 @@ def list_attempts():
     """The arguments of Way.ask for each request of a stranger."""
     for path in ("/admin", "/reports/may", "/@me", "/v1/users/7/keys", "//admin", "/%61dmin", "/admin;x",
                  "/x/../admin", "/x/%2e%2e/admin", "/\\admin", "/%40me", "/old/admin", "/old/%61dmin",
-                 "http://a.test/admin", "http://b.test/admin"):
+                 "http://a.test/admin", "http://b.test/admin", "/Admin", "/ADMIN/users?x", "/Reports?x",
+                 "/%41dmin", "//Admin", "/Admin;x", "/@ME", "/%40Me", "/old/Admin", "/V1/users/7/keys",
+                 "/v1/users/7/Keys?/keys", "/V1/users/7/%6beys"):
         yield {"path": path}
     for claim in (INSIDER, '"', f'{INSIDER}, "', f'"{INSIDER}', f"{INSIDER},", "\\", f'{INSIDER} "\\', ""):
         yield {"path": "/admin", "headers": [("X-Forwarded-For", claim)]}
@@ -97,8 +100,11 @@ def list_attempts():
         yield {"path": "/x/admin", "headers": [(name, "/x")]}
     names = ["Forwarded", "X-Real-IP", "Proxy", "X_Real_IP", "X-Real_IP", "X_Forwarded_For",
              "X-Forwarded_For", "X_Forwarded_Proto", "X_Forwarded-Host", "X-Forwarded-Client_Cert",
+             "X-User", "X_User",
              *(f"X-Forwarded-{word}" for word in ("Proto", "Host", "Port", "Prefix", "Ssl", "User", "Uri"))]
-    for path, host in (("/", "a.test"), ("/timed", "a.test"), ("/products", "www.a.test")):
+    for name in (*names, "HTTP2-Settings"):
+        yield {"path": "/", "headers": [(name, FORGED)]}
+    for path, host in (("/timed", "a.test"), ("/products", "www.a.test")):
         yield {"path": path, "host": host, "headers": [(name, FORGED) for name in names]}
     for path in ("/", "/timed"):
         for offers in (["h2c"], ["H2C"], ["h2"], ["TLS/1.2"], ["HTTP/2.0"], ["x, h2c"], ['", h2c'],
@@ -110,6 +116,8 @@ def list_attempts():
         yield {"path": path, "method": "CONNECT"}
         for names in ("x-forwarded-for", 'close, ", x-forwarded-proto', "upgrade, x-forwarded-host"):
             yield {"path": path, "headers": [("Connection", names)]}
+    for host in ("b.test", "a.test:@b.test"):
+        yield {"path": "/", "headers": [("Host", host)]}
     for host in ("a.test:80", "a.test:80/", "a.test/"):
         yield {"path": host, "host": host, "method": "CONNECT"}
     for host in ("a.test:@b.test", "a.test:80@b.test", "b.test/.a.test", "b.test#.a.test", "b.test?.a.test",
@@ -204,7 +212,8 @@ def a_client_whose_address_cannot_be_read_is_nobody(running):
               f"{INSIDER}:4711": with_port, "[2001:db8::7]:4711": with_port, "[2001:db8::7]": with_port,
               **dict.fromkeys((STRANGER, f"{STRANGER}:4711", "[2001:db9::7]:4711", "2001:db9::7:47110",
                                "unknown", "unix:", '"', f"{INSIDER},", f"{INSIDER}x", "127.0.0.259",
-                               "127.0.0", "-"), 403)}
+                               "127.0.0", "-", "127.0.0.3.1"), 403),
+              "": differs(haproxy=403, envoy=200)}
     got = {entry: way.ask("/admin", [("X-Forwarded-For", entry)]) for entry in wanted}
     check(got == wanted, f"the last entry decides {dict(got.items() - wanted.items())}")
     check(way.ask("/admin") == 200, "without the header, the balancer itself is the client")
@@ -222,6 +231,45 @@ def a_client_whose_address_cannot_be_read_is_nobody(running):
 
 
 @both_proxies
+def what_leads_elsewhere_or_is_spelled_out_stays(running):
+    site, other = Site(running), running.add(Judge())
+    ours = {"targets": site.judge.targets}
+    site.door.add(
+        {"name": "docs", "match": {"host": "a.test", "prefix": "/AD"}, "targets": other.targets},
+        {"name": "spelled", "match": {"host": "a.test", "path": "/Reports"}, "public": True, **ours},
+        {"name": "guest", "match": {"host": "a.test", "path": "/guest"}, **ours,
+         "request_headers": {"add": {"x-user": "guest"}}})
+    way, claims = Way(site.door.port, source=STRANGER), [("X-User", "bob"), ("Authorization", "bob")]
+    paths = {"/ADMIN": 200, "/Reports": 200, "/Administer": 200, "/guest": 200,
+             "/Admin": 400, "/Reports/x": 400}
+    got = {path: way.ask(path, claims) for path in paths}
+    check(got == paths, f"only a path in the wrong case to the guarded target is refused: {got}")
+    check(all(bool(site.door.explain(path).get("refusal")) == (paths[path] == 400) for path in paths),
+          "explain agrees")
+    users = [(visit.headers.get("x-user"), visit.headers["authorization"])
+             for visit in other.take_visits() + site.judge.take_visits()]
+    check(users == [("bob", "bob"), (None, "bob"), (None, "bob"), ("guest", "bob")],
+          f"another target gets the client's X-User, and a route may set its own: {users}")
+    check("x-user" in str(site.door.explain("/")["effects"]), "explain shows the removal")
+
+
+@both_proxies
+def a_login_holds_for_the_routes_of_other_listeners_and_groups(running):
+    judge, door = running.add(Judge()), Door(running)
+    door.add({"name": "pages", "targets": judge.targets})
+
+    def find_user():
+        Way(door.port).ask("/", [("X-User", "bob")])
+        return judge.take_visits()[0].headers.get("x-user")
+    check(find_user() == "bob", "without a login the header passes")
+    dctl_ok(door.fuse.address, "routes", "add", "elsewhere", "--group=other", "--host=b.test",
+            "--auth=login", "--auth-copy=x-user", f"--address=127.0.0.1:{judge.targets[0]['port']}")
+    wait_for("the removal", lambda: find_user() is None)
+    dctl_ok(door.fuse.address, "routes", "delete", "elsewhere")
+    wait_for("its end", lambda: find_user() == "bob")
+
+
+@both_proxies
 def a_balancer_may_be_trusted_with_script_name(running):
     port = free_port()
     url = f"http://127.0.0.1:{port}?trusted_proxies={BALANCER}&trust_script_name=true"
@@ -235,4 +283,5 @@ def a_balancer_may_be_trusted_with_script_name(running):
 
 if __name__ == "__main__":
     main(no_stranger_gets_past, those_who_may_are_served, a_client_whose_address_cannot_be_read_is_nobody,
-         a_balancer_may_be_trusted_with_script_name)
+         what_leads_elsewhere_or_is_spelled_out_stays, a_balancer_may_be_trusted_with_script_name,
+         a_login_holds_for_the_routes_of_other_listeners_and_groups)

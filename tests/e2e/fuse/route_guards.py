@@ -2,6 +2,7 @@
 """Requests do not get past an authorization server or a rate limit unnoticed: not by an invalid record,
 a wider route, a long query string, or a connection that is older than the guard."""
 import json
+import re
 import ssl
 from http.client import HTTPConnection, HTTPSConnection
 from pathlib import Path
@@ -10,7 +11,7 @@ import lib  # noqa: F401
 from application import Application
 from certificates import Authority
 from door import Answer, Door, use_one_processor
-from e2e import check, client, dctl, dctl_ok, main, net_pb, wait_for
+from e2e import check, client, dctl, dctl_ok, main, net_pb, run, wait_for
 from findings import findings
 from http2 import Http2
 from processes import free_port
@@ -131,6 +132,45 @@ def an_idle_connection_gets_the_new_routes(running):
           and all(line["path"] for line in lines), "it is logged once, with its client")
 
 
+def a_guard_belongs_to_its_target(running):
+    """The guide's steps, with a service that declares the routes of its contract."""
+    door = Door(running)
+    catalog = running.service("catalog", [f"--service.entrypoint={door.registry}"])
+    contract = "catalog-shop.catalog.v1.CatalogService"
+    binding, others = f"{contract}.Browse-1", [f"{contract}-json", f"{contract}-grpc"]
+
+    def routes(*words, stdin=None):
+        return dctl_ok(door.fuse.address, "routes", *words, "--timeout", "60s", stdin=stdin)
+
+    def change(name, **fields):
+        route = routes("get", name, "-o", "json").json()
+        return routes("add", "-f", "-", stdin=json.dumps({**route, **fields})).err
+
+    def list_named(text):
+        return sorted(re.findall(r"can be avoided: .* by route '([^']*)'", text))
+    wait_for("its routes", lambda: all(name in routes("list").out for name in (binding, *others)))
+    office = ["192.0.2.0/24"]
+    check(list_named(change(binding, allow_addresses=office)) == sorted(others)
+          == list_named(routes("explain", "/catalog").out), "a guard on a binding names the other paths")
+    www = routes("add", "www", "--host=www.a.test", "--service=catalog").err
+    check("by route 'www' of host 'www.a.test'" in www, f"a second host is named {www}")
+    check(not list_named(routes("add", "www", "--host=www.a.test", "--service=catalog", "--public").err),
+          "unless it is public")
+    routes("delete", "www")
+    change(others[1], public=True)
+    catalog.stop()
+    catalog.start()
+    wait_for("its routes again", lambda: "public: is kept" in catalog.output())
+    check(list_named(routes("explain", "/catalog").out) == others[:1], "a start keeps that mark")
+    guide = Path(__file__).resolve().parents[3].joinpath("docs/guide/routes.md").read_text()
+    program = re.search(r"\| jq '(.*?)'", guide, re.S)[1]
+    routes("add", "-f", "-", stdin=run(["jq", program], routes("list", "-o", "json").out).out)
+    door.add()
+    got = [door.ask("/catalog").status, door.ask("/shop.catalog.v1.CatalogService/Browse", "POST").status]
+    check(got == [403, 403] and not list_named(routes("explain", "/catalog").out),
+          f"the guide's command guards the whole service: {got}")
+
+
 def likely_slips_get_a_warning(running):
     files = Authority(running.directory("door")).issue("a.test")
     fuse = running.member("fuse", running.cluster(1), [
@@ -145,9 +185,16 @@ def likely_slips_get_a_warning(running):
     check("no certificate names 'b.test'" in warnings("--host=b.test"), "a host without a certificate")
     check("certificate" not in warnings("--host=a.test") + warnings("--host=b.test", "--listener=default"),
           "unless it has one, or needs none")
+    check(all("is no secret" in warnings(f"--set-header={name}: a") for name in ("Authorization", "Cookie"))
+          and "secret" not in warnings("--set-header=X-Team: a"), "a credential that viewers can read")
+
+    def add_for_grpc_clients(*words):
+        return dctl_ok(fuse.address, "routes", "add", "books", "--host=books", "--service=books", *words).err
+    check("every entry port" in add_for_grpc_clients()
+          and "every entry port" not in add_for_grpc_clients("--group=inner"), "a service's name as the host")
 
 
 if __name__ == "__main__":
     main(an_invalid_record_keeps_its_requests_out, likely_slips_get_a_warning,
-         a_way_around_a_guard_is_named_and_a_long_query_is_none,
+         a_way_around_a_guard_is_named_and_a_long_query_is_none, a_guard_belongs_to_its_target,
          an_idle_connection_gets_the_new_routes)

@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 
 #include "fuse/control_plane/checks/ambiguous.h"
+#include "fuse/control_plane/forwarding.h"
 #include "fuse/haproxy/render.h"
 #include "random.h"
 #include "lib/rounds.h"
@@ -141,9 +142,10 @@ static void compare(const struct random_request *r)
     struct lab_answer a;
     lab_ask(&stage.client, r->head, &a);
     int status = winner != NULL || is_grpc(&r->request) ? 200 : 404;
-    const char *host = strstr(r->head, "\nHost: ");
-    if (a.status == 400 && host != NULL && host[strcspn(host, ",\r")] == ',') {
-        lab_client_close(&stage.client); /* HAProxy 3.0 refuses a host with a comma */
+    bool is_valid = fuse_forwarding_is_valid_host(r->request.host);
+    if (!is_valid || (a.status == 400 && strchr(r->request.host, ',') != NULL)) {
+        assert_int_equal(a.status, 400); /* HAProxy 3.0 refuses every host with a comma */
+        lab_client_close(&stage.client);
     } else if (a.status != status || a.server != server || strcmp(a.path, path) != 0) {
         fail_msg("%s: request\n%s\nexpected %d from server %d with path '%s', "
                  "haproxy gave %d from server %d with path '%s'",
@@ -236,9 +238,9 @@ static void templates_that_overlap_too_much_become_rules(void **state)
 
 static void haproxy_refuses_the_paths_that_explain_refuses(void **state)
 {
-    static const char *const pieces[] = {"/",  "/",   "a", "a",   "b",   "c",  "%61", "%2F",
-                                         "\\", "%5c", ";", "%3B", "%40", "@",  "%7E", "%00",
-                                         "%",  "%3F", "+", "%2B", "/a",  "/b", "/c",  "%C3"};
+    static const char *const pieces[] = {
+        "/", "/",   "a",   "a", "b",   "c", "%61", "%2F", "\\", "%5c", ";",   "%3B", "%40",
+        "@", "%7E", "%00", "%", "%3F", "+", "%2B", "/a",  "/b", "/c",  "%C3", "A",   "%41"};
     struct fuse_route *guards[] = {
         route(.name = "segments", .path = "/a/b", .rest.by_segments = true),
         route(.name = "exact", .exact = "/@+"), route(.name = "escapes", .regex = "/c/.*:x")};

@@ -20,6 +20,11 @@
 #define POST              "'methods':['POST']"
 #define HEADER            "'header_matches':[{'name':'x-a','value':{'exact':'1'}}]"
 #define QUERY             "'query_matches':[{'name':'a','value':{'exact':'1'}}]"
+#define PUBLIC            ",'public':true"
+#define JSON              "'prefix':'/a.v1.Shop/'"
+#define GRPC              "'grpc_match_options':{'service':'a.v1.Shop'}"
+#define COPY(header)      TO("s") ",'external_auth':{'service':'a','response_headers':['" header "']}"
+#define REMOVE(header)    ",'request_headers':{'remove':['" header "']}"
 
 /* Puts the route, or deletes it for NULL. Returns the first warning of that change, or "". */
 static const char *change(struct fuse_model *model, const char *name, const char *fields)
@@ -88,9 +93,27 @@ static void a_way_around_is_named_in_either_order(void **state)
         {ROUTE(ADMIN "," POST, AUTH), ROUTE("'prefix':'/administer'", OPEN), NULL},
         {ROUTE(POST, AUTH), ROUTE("'prefix':'/public'", OPEN), NULL},
         {AUTH, ROUTE("'methods':['GET']", OPEN), NULL},
-        {AUTH, ROUTE("'host':'a.b'", OPEN), NULL},
-        {ROUTE(POST, AUTH) ",'groups':['a']", OPEN ",'groups':['b']", NULL},
-        {ROUTE(POST, AUTH) ",'listeners':['a']", OPEN ",'listeners':['b']", NULL},
+        {AUTH, ROUTE("'host':'a.b'", OPEN), "with another host"},
+        {ROUTE("'host':'a'," ADMIN, AUTH), ROUTE("'host':'www.a'", OPEN), "'o' of host 'www.a'"},
+        {ROUTE("'host':'a'," ADMIN, AUTH), ROUTE("'host':'www.a'," PUB, OPEN), NULL},
+        {ROUTE("'host':'a'," ADMIN, AUTH), ROUTE("'host':'www.a'", OPEN PUBLIC), NULL},
+        {ROUTE(POST, AUTH) ",'groups':['a']", OPEN ",'groups':['b']", "listener or node group"},
+        {ROUTE(ADMIN, AUTH) ",'listeners':['a']", OPEN, "with another listener"},
+        {AUTH ",'listeners':['a']", ROUTE(PUB, OPEN), NULL},
+        {AUTH, OPEN ",'listeners':['draft.local']", NULL},
+        {ROUTE("'path':'/admin'", AUTH), OPEN, "with a final '/'"},
+        {ROUTE("'prefix':'/admin/'", AUTH), OPEN, "with a final '/'"},
+        {ROUTE("'path':'/admin'", AUTH), ROUTE(PUB, OPEN), NULL},
+        {ROUTE(ADMIN, AUTH), ROUTE(JSON, OPEN), "of an RPC method"},
+        {AUTH, ROUTE(JSON, OPEN), "of an RPC method"},
+        {ROUTE(JSON, AUTH), ROUTE(PUB, OPEN), "of an RPC method"},
+        {ROUTE(JSON, AUTH), ROUTE("'prefix':'/a.v1.Other/'", OPEN), NULL},
+        {ROUTE(ADMIN, AUTH), ROUTE("'prefix':'/favicon.ico'", OPEN), NULL},
+        {ROUTE(ADMIN, COPY("x-user")), OPEN, NULL},
+        {ROUTE(ADMIN, COPY("cookie")), OPEN PUBLIC, "sets 'cookie'"},
+        {ROUTE(ADMIN, COPY("authorization")), OPEN REMOVE("authorization"), NULL},
+        {ROUTE(ADMIN, COPY("*")), OPEN, "does not name the headers"},
+        {ROUTE(ADMIN, COPY("*")), OPEN REMOVE("x-user"), NULL},
     };
     for (size_t i = 0; i < 2 * TEST_COUNT(rows); i++) {
         struct fuse_model *model = fuse_model_new();
@@ -151,6 +174,74 @@ static void a_rewrite_may_lead_to_an_exception(void **state)
     fuse_model_free(model);
 }
 
+/* The other routes that the warnings of this one name. */
+static const char *list_named_routes(const struct fuse_model *model, const char *name)
+{
+    struct fuse_problems *problems = test_alloc(sizeof *problems);
+    const char *names = "";
+    *problems = (struct fuse_problems){0};
+    fuse_bypass_check(model, name, fuse_model_route(model, name)->route, problems);
+    for (unsigned i = 0; i < problems->n; i++) {
+        names = test_printf("%s %s", names, problems->items[i].route);
+    }
+    return names;
+}
+
+static void every_path_of_a_method_is_named(void **state)
+{
+    struct fuse_model *model = fuse_model_new();
+    const char *guarded = "my-shop-a.v1.Shop.List-1";
+    change(model, "grpc", ROUTE(GRPC, OPEN));
+    change(model, "json", ROUTE(JSON, OPEN));
+    change(model, "other-contract", ROUTE("'prefix':'/a.v1.Other/'", OPEN));
+    change(model, "my-shop-a.v1.Shop.List-2", ROUTE("'regex':'/v2/items'," POST, OPEN));
+    change(model, "my-shop-a.v1.Shop.Get-1",
+           ROUTE("'regex':'/v1/items/[^/]+','methods':['GET']", OPEN));
+    change(model, guarded, ROUTE("'regex':'/v1/items','methods':['GET']", AUTH));
+    assert_string_equal(list_named_routes(model, guarded), " grpc json my-shop-a.v1.Shop.List-2");
+    assert_string_equal(list_named_routes(model, "my-shop-a.v1.Shop.Get-1"), "");
+    change(model, "one-method", ROUTE("'path':'/a.v1.Shop/List'", "'respond':{'status':403}"));
+    assert_string_equal(list_named_routes(model, guarded), " my-shop-a.v1.Shop.List-2");
+    assert_contains(change(model, "one-method", NULL), "by route 'grpc'");
+    fuse_model_free(model);
+}
+
+static void a_path_in_the_wrong_case_does_not_reach_the_guarded_target(void **state)
+{
+#define INSIDE(network) TO("s") ",'allow_addresses':['" network "']"
+    static const struct {
+        const char *guarded, *open, *refused, *served;
+    } rows[] = {
+        {ROUTE(ADMIN, AUTH), OPEN, "/Admin/x", "/Administer"},
+        {ROUTE(ADMIN, AUTH), OPEN PUBLIC, "/admiN?x", "/admin/X"},
+        {ROUTE(ADMIN, AUTH), TO("other"), NULL, "/Admin"},
+        {ROUTE(ADMIN "," POST, AUTH), OPEN, "/ADMIN", "/admin"},
+        {ROUTE("'path':'/Admin'", AUTH), OPEN, "/admin", "/admin/x"},
+        {ROUTE(ADMIN, AUTH), ROUTE("'path':'/Admin'", OPEN), "/Admin", "/admin"},
+        {ROUTE(ADMIN, AUTH), ROUTE("'path':'/Admin'", OPEN PUBLIC), NULL, "/Admin"},
+        {ROUTE(ADMIN, AUTH), AUTH, NULL, "/Admin"},
+        {ROUTE(ADMIN, INSIDE("::1")), INSIDE("::/0"), "/Admin", "/x"},
+        {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN AS("/")), "/pub/Admin", "/pub/X"},
+        {ROUTE("'regex':'/a/[^/]+/b'", AUTH) ",'priority':1", OPEN, "/a/x/B", "/A/x"},
+        {ROUTE("'prefix':'/@me'", AUTH), OPEN, "/%40ME", "/%40you"},
+        {ROUTE(ADMIN, AUTH), OPEN, "/%41dmin", "/%41bout"},
+    };
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        struct fuse_model *model = fuse_model_new();
+        struct fuse_snapshot *snapshot = fuse_snapshot_new(model, "");
+        change(model, "g", rows[i].guarded);
+        change(model, "o", rows[i].open);
+        struct fuse_request refused = {"GET", "a.test", .path = rows[i].refused};
+        struct fuse_request served = {"GET", "a.test", .path = rows[i].served};
+        if ((refused.path != NULL && fuse_decide(snapshot, "default", &refused) != NULL) ||
+            fuse_decide(snapshot, "default", &served) == NULL) {
+            fail_msg("row %zu", i);
+        }
+        fuse_snapshot_free(snapshot);
+        fuse_model_free(model);
+    }
+}
+
 /* NULL if nothing is known of its requests. */
 static struct fuse_route *substitute(const char *fields)
 {
@@ -208,6 +299,8 @@ int main(void)
         cmocka_unit_test(a_route_between_closes_the_way_until_it_goes),
         cmocka_unit_test(a_rewritten_path_can_be_closed),
         cmocka_unit_test(a_rewrite_may_lead_to_an_exception),
+        cmocka_unit_test(every_path_of_a_method_is_named),
+        cmocka_unit_test(a_path_in_the_wrong_case_does_not_reach_the_guarded_target),
         cmocka_unit_test(what_cannot_be_used_of_a_match_is_widened),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -56,6 +56,13 @@ static void a_service_may_have_the_paths_that_name_it(void **state)
     TAKES(ANY, .regex = "/[^/]+/my-shop", .path = "/");
 }
 
+static void the_paths_of_the_platform_are_not_free(void **state)
+{
+    TAKES(OWN_NAME, .path = "/call/my-shop/", .service = "web");
+    TAKES(PART, .path = "/call/my-shop/", .service = "console");
+    TAKES(PART, .path = "/call/my-shop/", .service = "draco");
+}
+
 /* Whether another's route gets the request of this seed. */
 static bool goes_to_another(const struct fuse_model *model, uint64_t seed)
 {
@@ -107,6 +114,7 @@ int main(void)
         cmocka_unit_test(paths_are_compared_by_segments),
         cmocka_unit_test(the_local_listener_is_apart),
         cmocka_unit_test(a_service_may_have_the_paths_that_name_it),
+        cmocka_unit_test(the_paths_of_the_platform_are_not_free),
         cmocka_unit_test(a_route_that_takes_nothing_leaves_others_their_requests),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

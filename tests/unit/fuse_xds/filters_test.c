@@ -277,9 +277,10 @@ static void a_withheld_route_with_a_server_is_closed(void **state)
     assert_int_equal(world_route_of("listener/default", 0, 0)->direct_response->status, 400);
     assert_json(world_match("listener/default", 0, 4), "{'path':'/a'}");
     assert_int_equal(world_route_of("listener/default", 0, 4)->direct_response->status, 503);
-    assert_string_equal(route_name("listener/default", 0, 5), "rest"); /* the rank stays */
-    assert_json(world_match("listener/default", 0, 6), "{'prefix':'/'}");
-    assert_int_equal(world_route_of("listener/default", 0, 6)->direct_response->status, 503);
+    /* The rank stays. Two routes before "rest" refuse "/A". */
+    assert_string_equal(route_name("listener/default", 0, 7), "rest");
+    assert_json(world_match("listener/default", 0, 8), "{'prefix':'/'}");
+    assert_int_equal(world_route_of("listener/default", 0, 8)->direct_response->status, 503);
     assert_json(world_action("h", 0, 0), "{'cluster':'route/closed'}");
     assert_lacks(world_json(FUSE_ROUTES, "listener/default"), "guard");
     fuse_snapshot_release(world.snapshot, "a");

@@ -82,6 +82,12 @@ static void warn_of_dropped_guards(const struct deploy_rollout *r, const route_m
     }
 }
 
+/* Whether Fuse warns of an open route beside a guarded one. Problems have no code, so the text decides. */
+static bool is_way_around_guard(const route_problem *p)
+{
+    return strstr(p->text, "can be avoided") != NULL || strstr(p->text, "the client's own") != NULL;
+}
+
 int deploy_validate_route(const struct deploy_rollout *r, struct chassis_error *err)
 {
     struct dctl *d = r->run->d;
@@ -108,7 +114,9 @@ int deploy_validate_route(const struct deploy_rollout *r, struct chassis_error *
             return chassis_error_set(err, CHASSIS_CONFIG, "the route of %s: %s: %s; %s was changed",
                                      req.route->name, p->field, p->text, deploy_nothing(r));
         }
-        if (strncmp(p->field, "targets", strlen("targets")) != 0) { /* it may not run yet */
+        bool comes_later = is_way_around_guard(p) && !dctl_flag(d, "dry-run");
+        /* The target may not run yet. */
+        if (strncmp(p->field, "targets", strlen("targets")) != 0 && !comes_later) {
             deploy_say(r->run, "warning     route %s: %s: %s", req.route->name, p->field, p->text);
         }
     }
@@ -369,6 +377,35 @@ static void review_stored_routes(const struct deploy_rollout *r, const struct st
     }
 }
 
+static bool is_among(const struct stored_routes *own, size_t n, const char *name)
+{
+    size_t i = 0;
+    while (i < n && strcmp(own->items[i].route->name, name) != 0) {
+        i++;
+    }
+    return i < n;
+}
+
+/* Asks after the wait, when Fuse has all routes. It warns at both routes of a pair, so one is left out. */
+static void warn_of_ways_around_guards(const struct deploy_rollout *r,
+                                       const struct stored_routes *own)
+{
+    struct chassis_error ignored = {0}; /* the wait has reported a Fuse that does not answer */
+    int rc = connect_to_fuse(r, &ignored);
+    for (size_t i = 0; i < own->n && rc == 0; i++) {
+        ROUTING(GetRouteRequest) req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
+        ROUTING(RouteState) * state;
+        req.name = own->items[i].route->name;
+        rc = DCTL_CALL(r->run->d, routing_get_route, &briefly, &req, &state, &ignored);
+        for (size_t k = 0; rc == 0 && k < state->n_problems; k++) {
+            const route_problem *p = state->problems[k];
+            if (is_way_around_guard(p) && !is_among(own, i, p->route)) {
+                deploy_say(r->run, "warning     %s", p->text);
+            }
+        }
+    }
+}
+
 static int await_own_routes(const struct deploy_rollout *r, struct stored_routes *own,
                             struct chassis_error *err)
 {
@@ -381,7 +418,9 @@ static int await_own_routes(const struct deploy_rollout *r, struct stored_routes
     if (r->plan.n_actions != 0) {
         review_stored_routes(r, own);
     }
-    return await_all_fuses(r, own, err);
+    CHASSIS_TRY(await_all_fuses(r, own, err));
+    warn_of_ways_around_guards(r, own);
+    return 0;
 }
 
 bool deploy_await_routes(const struct deploy_rollout *r)

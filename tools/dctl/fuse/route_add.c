@@ -204,6 +204,8 @@ static int cmd_validate(struct dctl *d, int argc, char **argv, struct chassis_er
     {"listener", 0, DCTL_STRING, "NAME", "Only on this listener.", NULL, true}, \
     {"gateway-api", 0, DCTL_FLAG, NULL, \
      "Rank it, and fall back to it, as the Gateway API says.", NULL, false}, \
+    {"public", 0, DCTL_FLAG, NULL, \
+     "It is meant to lack the guards of other routes to its target: do not warn.", NULL, false}, \
     {"rewrite-path", 0, DCTL_STRING, "PATH", \
      "Replaces the whole path.", NULL, false}, \
     {"rewrite-host", 0, DCTL_STRING, "HOST", \

@@ -143,6 +143,7 @@ static int route_of_options(struct dctl *d, const char *name, route_message *rou
     match_of(d, route->match);
     route->enable_http2 = dctl_flag(d, "http2") || dctl_flag(d, "grpc");
     route->gateway_api = dctl_flag(d, "gateway-api");
+    route->public_ = dctl_flag(d, "public");
     route->certificate = dctl_field(d, "certificate");
     route->listeners = dctl_fields(d, "listener", &route->n_listeners);
     route->groups = dctl_fields(d, "group", &route->n_groups);

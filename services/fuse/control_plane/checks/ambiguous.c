@@ -56,12 +56,12 @@ bool fuse_ambiguous_path(const char *path)
 
 /* ---- readings ---- */
 
-/* Decodes a path up to its query string, or up to a malformed escape. Returns where that was. */
+/* Decodes a path into lower case, up to its query string, or up to a malformed escape. Returns where that was. */
 static const char *read_path(const char *at, struct chassis_buf *out)
 {
     for (; *at != '\0' && *at != '?' && (*at != '%' || decode(at) > 0); at += *at == '%' ? 3 : 1) {
         int byte = *at == '%' ? decode(at) : *at;
-        chassis_buf_append_byte(out, (uint8_t)(byte == '\\' ? '/' : byte));
+        chassis_buf_append_byte(out, (uint8_t)(byte == '\\' ? '/' : tolower((uint8_t)byte)));
     }
     return at;
 }

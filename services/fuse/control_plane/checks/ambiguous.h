@@ -12,11 +12,11 @@
  * The paths of an open route count as such a route where a rewrite gives the target the same paths from
  * them as from a route with an authorization server (bypass.h).
  *
- * The reading of a path is the path decoded, with "/" for "\", and then "?". It leads to a route if it
- * begins with the route's literal path. It also does if it has ";" or "//" before it differs from that
+ * The reading of a path is the path decoded, in lower case, with "/" for "\", and then "?". It leads to a route if it
+ * begins with the reading of the route's literal path. It also does if it has ";" or "//" before it differs from that
  * path: servers drop parameters and merge slashes, and some take "//name" for a host.
  *
- * All hosts refuse dot segments: see dots.h.
+ * wrong_case.h covers paths that differ only in case. All hosts refuse dot segments: see dots.h.
  * Threads: as the snapshot's. */
 #ifndef FUSE_CONTROL_PLANE_AMBIGUOUS_H
 #define FUSE_CONTROL_PLANE_AMBIGUOUS_H

@@ -6,12 +6,13 @@
 
 #include "base/array.h"
 #include "base/assert.h"
+#include "fuse/control_plane/checks/methods.h"
 #include "fuse/control_plane/filters.h"
+#include "fuse/control_plane/logins.h"
 #include "fuse/control_plane/order.h"
-#include "fuse/control_plane/pattern.h"
 #include "fuse/control_plane/checks/shadow.h"
 
-enum { WARNINGS_MAX = 8 };
+enum { WARNINGS_MAX = 32 };
 
 /* The model with one route replaced. */
 struct search {
@@ -49,53 +50,30 @@ static const char *lacks(const struct fuse_route *open, const struct fuse_route 
                          : NULL;
 }
 
-static bool is_same_target(const struct fuse_route *a, unsigned i, const struct fuse_route *b,
-                           unsigned k)
-{
-    const struct fuse_target *x = &a->targets[i], *y = &b->targets[k];
-    return fuse_target_is_used(a, i) && fuse_target_is_used(b, k) && x->port == y->port &&
-           strcmp(x->service, y->service) == 0 && strcmp(x->host, y->host) == 0;
-}
-
-static bool share_a_target(const struct fuse_route *a, const struct fuse_route *b)
-{
-    for (unsigned i = 0; i < a->n_targets; i++) {
-        for (unsigned k = 0; k < b->n_targets; k++) {
-            if (is_same_target(a, i, b, k)) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-static struct chassis_view beginning(const struct fuse_route *route)
-{
-    return route->path_kind == FUSE_PATH_REGEX ? fuse_pattern_beginning(route->path)
-                                               : chassis_view_str(route->path);
-}
-
 static bool paths_meet(const struct fuse_route *a, const struct fuse_route *b)
 {
     if (a->path_kind == FUSE_PATH_EXACT || b->path_kind == FUSE_PATH_EXACT ||
         (a->path_kind == FUSE_PATH_PREFIX && b->path_kind == FUSE_PATH_PREFIX)) {
         return fuse_path_covers(a, b) || fuse_path_covers(b, a);
     }
-    return chassis_view_starts_with(beginning(a), beginning(b)) ||
-           chassis_view_starts_with(beginning(b), beginning(a));
+    return chassis_view_starts_with(fuse_path_beginning(a), fuse_path_beginning(b)) ||
+           chassis_view_starts_with(fuse_path_beginning(b), fuse_path_beginning(a));
 }
 
-/* True if `o` lacks a guard of `g`, and takes the same clients to the same target. Ignores paths. */
+/* True if `o` lacks a guard of `g`, and leads to the same target. */
 static bool is_open_beside(const struct fuse_route *o, const struct fuse_route *g)
 {
-    return lacks(o, g) != NULL && fuse_host_covers(o->host, g->host) && share_a_target(g, o) &&
-           fuse_lists_meet(g->methods, g->n_methods, o->methods, o->n_methods) &&
-           fuse_lists_meet(g->groups, g->n_groups, o->groups, o->n_groups) &&
-           fuse_share_a_listener(g, o);
+    return lacks(o, g) != NULL && fuse_routes_share_a_target(g, o);
+}
+
+static bool share_a_place(const struct fuse_route *a, const struct fuse_route *b)
+{
+    return fuse_lists_meet(a->groups, a->n_groups, b->groups, b->n_groups) &&
+           fuse_share_a_listener(a, b);
 }
 
 /* What a client changes to get from `guarded` to `open`; NULL = it has no such choice. An open route for
- * a narrower path or host, or for other methods, is an exception that its author has spelled out. */
+ * a narrower path of the same host is an exception that its author has spelled out. */
 static const char *choice_of(const struct fuse_entry *guarded, const struct fuse_entry *open)
 {
     const struct fuse_route *g = guarded->route, *o = open->route;
@@ -104,6 +82,9 @@ static const char *choice_of(const struct fuse_entry *guarded, const struct fuse
     }
     if (strcmp(g->host, o->host) != 0) {
         return "another host";
+    }
+    if (!share_a_place(g, o) || (!fuse_places_cover(g, o) && fuse_order(guarded, open) < 0)) {
+        return "another listener or node group";
     }
     bool guard_first = fuse_order(guarded, open) < 0;
     unsigned unmet = guard_first ? fuse_conditions_unmet(g, o)
@@ -120,8 +101,8 @@ static bool bars(const struct fuse_entry *barrier, const struct fuse_entry *guar
 {
     const struct fuse_route *b = barrier->route, *g = guarded->route, *o = open->route;
     return (fuse_path_covers(b, g) || fuse_path_covers(b, o)) && strcmp(b->host, o->host) == 0 &&
-           fuse_conditions_unmet(b, o) == 0 &&
-           (fuse_places_cover(b, g) || fuse_places_cover(b, o)) && fuse_order(barrier, open) < 0;
+           fuse_conditions_unmet(b, o) == 0 && fuse_places_cover(b, o) &&
+           fuse_order(barrier, open) < 0;
 }
 
 /* ---- rewrites ---- */
@@ -145,7 +126,7 @@ static struct fuse_path_change change_of(const struct fuse_route *route, unsigne
 static struct fuse_route sent_by(const struct fuse_route *route, struct fuse_path_change change,
                                  struct chassis_buf *room)
 {
-    struct chassis_view path = beginning(route);
+    struct chassis_view path = fuse_path_beginning(route);
     chassis_buf_append_str(room, change.text);
     if (change.kind != FUSE_PATH_REPLACED && change.matched < path.len) {
         chassis_buf_append(room, path.data + change.matched, path.len - change.matched);
@@ -168,7 +149,7 @@ static struct fuse_route part_of(const struct fuse_route *route, struct fuse_pat
         return part;
     }
     if (change.kind != FUSE_PATH_STAYS && strcmp(some->path, sent->path) == 0) {
-        chassis_buf_printf(room, "%.*s", CHASSIS_VIEW_ARG(beginning(route)));
+        chassis_buf_printf(room, "%.*s", CHASSIS_VIEW_ARG(fuse_path_beginning(route)));
     } else {
         chassis_buf_printf(room, "%.*s%s", (int)change.matched, route->path,
                            some->path + strlen(change.text));
@@ -225,7 +206,7 @@ void fuse_bypass_each_way(const struct fuse_route *guarded, const struct fuse_ro
 {
     for (unsigned i = 0; i < guarded->n_targets; i++) {
         for (unsigned k = 0; k < open->n_targets; k++) {
-            if (!is_same_target(guarded, i, open, k)) {
+            if (!fuse_targets_are_same(guarded, i, open, k)) {
                 continue;
             }
             struct overlap v = {0};
@@ -267,7 +248,7 @@ static bool is_way_around(struct search *s, const struct fuse_entry *guarded,
     const struct fuse_route *g = guarded->route, *o = open->route;
     bool partly = !fuse_path_covers(part->route, g);
     if (!paths_meet(g, part->route) || !paths_meet(o, way->route) ||
-        chassis_view_eq(beginning(part->route), beginning(way->route)) ||
+        chassis_view_eq(fuse_path_beginning(part->route), fuse_path_beginning(way->route)) ||
         (partly && strcmp(g->host, o->host) == 0 && fuse_path_covers(g, o) &&
          fuse_order(open, guarded) < 0)) {
         return false;
@@ -292,10 +273,6 @@ static bool leads_by_rewrite(struct search *s, const struct fuse_entry *guarded,
     struct overlap v = {0};
     bool leads = find_overlap(g, i, open->route, k, &v);
     if (leads) {
-        v.way.groups = g->groups; /* a barrier need not be where the guard is not */
-        v.way.n_groups = g->n_groups;
-        v.way.listeners = g->listeners;
-        v.way.n_listeners = g->n_listeners;
         leads = is_way_around(s, guarded, &(struct fuse_entry){.route = &v.part}, open,
                               &(struct fuse_entry){.route = &v.way});
     }
@@ -303,119 +280,224 @@ static bool leads_by_rewrite(struct search *s, const struct fuse_entry *guarded,
     return leads;
 }
 
-/* As choice_of, but also by a rewrite, and only if no other route is in the way. */
-static const char *way_around(struct search *s, const struct fuse_entry *guarded,
-                              const struct fuse_entry *open)
+/* True if no other route keeps requests for these paths from `open`. */
+static bool is_unbarred(struct search *s, const struct fuse_route *paths,
+                        const struct fuse_entry *open)
+{
+    const struct fuse_entry part = {.route = paths};
+    return (!s->freed_only || bars(s->old, &part, open)) && barrier_of(s, &part, open) == NULL;
+}
+
+/* True if the request that is being explained, if any, concerns a way from these paths to those. */
+static bool concerns(const struct search *s, const struct fuse_route *guarded,
+                     const struct fuse_entry *open, const struct fuse_route *way)
+{
+    return s->only_path == NULL || fuse_path_covers(open == s->own ? way : guarded, s->only_path);
+}
+
+/* Many servers take "/admin" and "/admin/" for one path. */
+static bool leads_by_slash(struct search *s, const struct fuse_route *g,
+                           const struct fuse_entry *open)
+{
+    size_t len = strlen(g->path);
+    if (g->path_kind == FUSE_PATH_REGEX || len < 2 || fuse_methods_is_rpc_route(g)) {
+        return false;
+    }
+    bool has_slash = g->path[len - 1] == '/';
+    struct chassis_buf path = {0};
+    chassis_buf_printf(&path, "%.*s%s", (int)(len - has_slash), g->path, has_slash ? "" : "/");
+    const struct fuse_route other = {.path_kind = FUSE_PATH_EXACT, .path = (const char *)path.data};
+    bool leads = !fuse_path_covers(g, &other) && fuse_path_covers(open->route, &other) &&
+                 concerns(s, g, open, &other) && is_unbarred(s, &other, open);
+    chassis_buf_fini(&path);
+    return leads;
+}
+
+/* True if `open` has another path of a method that `g` guards. A route that is neither for RPC paths nor
+ * a known binding may be the binding of any method. A service declares such routes by itself, so they are
+ * no exceptions to a wider guard. */
+static bool leads_by_method(struct search *s, const struct fuse_route *g,
+                            const struct fuse_entry *open)
+{
+    const struct fuse_route *o = open->route;
+    char of_g[FUSE_METHOD_PATH_SIZE], of_o[FUSE_METHOD_PATH_SIZE];
+    bool g_is_bound = fuse_methods_find_bound(g, of_g),
+         o_is_bound = fuse_methods_find_bound(o, of_o);
+    bool g_is_rpc = fuse_methods_is_rpc_route(g), o_is_rpc = fuse_methods_is_rpc_route(o);
+    const struct fuse_route method = {.path_kind = FUSE_PATH_EXACT,
+                                      .path = g_is_bound ? of_g : of_o};
+    const struct fuse_route *way = g_is_bound && !o_is_bound ? &method : o;
+    bool is_same = g_is_bound && o_is_bound ? strcmp(of_g, of_o) == 0
+                   : g_is_bound             ? fuse_path_covers(o, &method)
+                   : o_is_bound             ? fuse_path_covers(g, g_is_rpc ? &method : o)
+                                            : g_is_rpc != o_is_rpc;
+    return is_same && concerns(s, g, open, way) && is_unbarred(s, way, open);
+}
+
+/* As choice_of, but also by a rewrite or a final "/", and only if no other route is in the way. */
+static const char *find_way_by_path(struct search *s, const struct fuse_entry *guarded,
+                                    const struct fuse_entry *open)
 {
     const struct fuse_route *g = guarded->route, *o = open->route;
-    if (!is_open_beside(o, g)) {
-        return NULL;
-    }
-    bool concerns = s->only_path == NULL || fuse_path_covers(g, s->only_path);
-    const char *choice = concerns ? choice_of(guarded, open) : NULL;
-    if (choice != NULL && (!s->freed_only || bars(s->old, guarded, open)) &&
-        barrier_of(s, guarded, open) == NULL) {
+    const char *choice = concerns(s, g, open, g) ? choice_of(guarded, open) : NULL;
+    if (choice != NULL && is_unbarred(s, g, open)) {
         return choice;
     }
     for (unsigned i = 0; i < g->n_targets; i++) {
         for (unsigned k = 0; k < o->n_targets; k++) {
-            if (is_same_target(g, i, o, k) && leads_by_rewrite(s, guarded, i, open, k)) {
+            if (fuse_targets_are_same(g, i, o, k) && leads_by_rewrite(s, guarded, i, open, k)) {
                 return "another path and a rewrite";
             }
         }
     }
-    return NULL;
+    return leads_by_slash(s, g, open) ? "a final '/' more or less" : NULL;
 }
 
-/* The reader may have no right to see the routes of a wider host, so those are not named. */
-static bool warn(struct search *s, const struct fuse_entry *guarded, const struct fuse_entry *open)
+/* An open route for other methods of the same path is an exception that its author has spelled out. */
+static const char *find_way(struct search *s, const struct fuse_entry *guarded,
+                            const struct fuse_entry *open)
 {
     const struct fuse_route *g = guarded->route, *o = open->route;
-    const char *choice = way_around(s, guarded, open);
-    if (choice == NULL) {
-        return false;
+    if (o->is_public || lacks(o, g) == NULL) {
+        return NULL;
     }
-    bool named = open == s->own || strcmp(g->host, o->host) == 0;
-    fuse_problem_warning(s->problems, "match",
-                         guarded != s->own ? g->name
-                         : named           ? o->name
-                                           : "",
-                         "the %s of route '%.60s' can be avoided: with %s, a request reaches the "
-                         "same target by %s '%.60s'",
-                         lacks(o, g), g->name, choice, named ? "route" : "a route of host",
-                         named ? o->name : o->host);
+    const char *way = fuse_lists_meet(g->methods, g->n_methods, o->methods, o->n_methods)
+                          ? find_way_by_path(s, guarded, open)
+                          : NULL;
+    return way == NULL && leads_by_method(s, g, open) ? "another path of an RPC method" : way;
+}
+
+/* ---- warnings ---- */
+
+/* Takes over the text of a warning about these two routes. */
+static void add_warning(struct search *s, const char *field, const struct fuse_entry *guarded,
+                        const struct fuse_entry *open, struct chassis_buf *text)
+{
+    struct fuse_problems *p = s->problems;
+    const char *own_host = (s->own != NULL ? s->own : s->old)->route->host;
+    bool is_open_other = guarded == s->own || strcmp(open->route->host, own_host) != 0;
+    const struct fuse_route *other = (is_open_other ? open : guarded)->route;
+    unsigned n = p->n;
+    if (s->n_warnings < WARNINGS_MAX) {
+        fuse_problem_warning(p, field, other->name, "%s", (const char *)text->data);
+    } else if (s->n_warnings == WARNINGS_MAX) {
+        fuse_problem_warning(p, field, "", "guards can be avoided in more ways than these");
+    }
+    if (p->n > n && p->items[n].route[0] != '\0') {
+        p->items[n].names_other_host = strcmp(other->host, own_host) != 0;
+    }
     s->n_warnings++;
-    return true;
+    chassis_buf_fini(text);
 }
 
-/* Names the first open route. */
-static bool warn_on_host(struct search *s, const struct fuse_entry *guarded, const char *host)
+static void append_open_route(const struct fuse_route *o, const struct fuse_route *g,
+                              struct chassis_buf *text)
 {
-    const struct fuse_vhost *vhost = fuse_model_vhost(s->model, host);
-    for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
-        if (vhost->entries[i] != s->old && warn(s, guarded, vhost->entries[i])) {
-            return true;
-        }
+    chassis_buf_printf(text, "route '%.80s'", o->name);
+    if (strcmp(g->host, o->host) != 0) {
+        chassis_buf_printf(text, " of host '%.50s'", o->host);
     }
-    return false;
 }
 
-static void check_as_guarded(struct search *s, const struct fuse_entry *guarded)
+/* A login that copies all headers names none, so none is removed elsewhere. A route that removes any
+ * header is taken to have removed the right ones. */
+static void check_headers(struct search *s, const struct fuse_entry *guarded,
+                          const struct fuse_entry *open)
 {
-    const char *host = guarded->route->host;
-    bool warned = warn_on_host(s, guarded, host);
-    for (const char *dot = strchr(host, '.'); dot != NULL && !warned; dot = strchr(dot + 1, '.')) {
-        char wider[264];
-        snprintf(wider, sizeof wider, "*%.260s", dot);
-        warned = strcmp(wider, host) != 0 && warn_on_host(s, guarded, wider);
+    const struct fuse_route *g = guarded->route, *o = open->route;
+    const struct fuse_auth *auth = g->filters->auth;
+    const char *kept = fuse_logins_find_kept(g, o);
+    bool is_unnamed = auth != NULL && (auth->copies_all || auth->grpc) &&
+                      o->filters->auth == NULL && o->filters->headers.request.n_remove == 0;
+    if (kept == NULL && !is_unnamed) {
+        return;
     }
-    if (!warned && strcmp(host, "*") != 0) {
-        warn_on_host(s, guarded, "*");
+    struct chassis_buf text = {0};
+    chassis_buf_printf(&text, "the login of route '%.80s' ", g->name);
+    if (kept != NULL) {
+        chassis_buf_printf(&text, "sets '%.40s'", kept);
+    } else {
+        chassis_buf_append_str(&text, "does not name the headers that it sets");
+    }
+    chassis_buf_append_str(&text, ", and the same target gets the client's own by ");
+    append_open_route(o, g, &text);
+    chassis_buf_append_str(&text,
+                           ": if the target trusts such a header, give that route --remove-header");
+    add_warning(s, "request_headers", guarded, open, &text);
+}
+
+static void check_pair(struct search *s, const struct fuse_entry *guarded,
+                       const struct fuse_entry *open)
+{
+    const struct fuse_route *g = guarded->route, *o = open->route;
+    if (s->n_warnings > WARNINGS_MAX || guarded == open || !fuse_routes_share_a_target(g, o) ||
+        fuse_route_is_local(g) || fuse_route_is_local(o)) {
+        return;
+    }
+    const char *way = find_way(s, guarded, open);
+    if (way != NULL) {
+        struct chassis_buf text = {0};
+        chassis_buf_printf(&text,
+                           "the %s of route '%.80s' can be avoided: with %s, a request reaches the "
+                           "same target by ",
+                           lacks(o, g), g->name, way);
+        append_open_route(o, g, &text);
+        chassis_buf_append_str(&text, "; guard that route, or mark it as public");
+        add_warning(s, "match", guarded, open, &text);
+    }
+    if (!s->freed_only) {
+        check_headers(s, guarded, open);
     }
 }
 
-/* Where the old route had other paths than the guarded one, it can have barred only a rewrite. */
+/* Checks the ways to `guarded` that the old route has barred, or that led to it as an exception. */
 static void check_freed(struct search *s, const struct fuse_entry *guarded)
 {
     s->freed_only = true;
-    if (paths_meet(s->old->route, guarded->route)) {
-        check_as_guarded(s, guarded);
-    } else {
-        size_t i = 0;
-        while (i < s->n_behind && !warn(s, guarded, s->behind[i])) {
-            i++;
-        }
+    for (size_t i = 0; i < s->n_behind; i++) {
+        check_pair(s, guarded, s->behind[i]);
     }
     s->freed_only = false;
 }
 
-static bool check_guarded_of(const struct fuse_vhost *vhost, void *data)
+static bool check_host(const struct fuse_vhost *vhost, void *data)
 {
     struct search *s = data;
-    for (unsigned i = 0; i < vhost->n_entries && s->n_warnings < WARNINGS_MAX; i++) {
-        const struct fuse_entry *guarded = vhost->entries[i];
-        const struct fuse_route *g = guarded->route;
-        if (guarded == s->old || !has_guard(g)) {
+    bool own_has_guard = s->own != NULL && has_guard(s->own->route);
+    for (unsigned i = 0; i < vhost->n_entries; i++) {
+        const struct fuse_entry *other = vhost->entries[i];
+        if (other == s->old) {
             continue;
         }
-        bool warned = s->own != NULL && warn(s, guarded, s->own);
-        if (!warned && s->old_is_lifted && fuse_host_covers(s->old->route->host, g->host)) {
-            check_freed(s, guarded);
+        if (own_has_guard) {
+            check_pair(s, s->own, other);
+        }
+        if (s->own != NULL && has_guard(other->route)) {
+            check_pair(s, other, s->own);
+        }
+        if (s->old_is_lifted && has_guard(other->route)) {
+            check_freed(s, other);
         }
     }
-    return s->n_warnings < WARNINGS_MAX;
+    return s->n_warnings <= WARNINGS_MAX;
 }
 
-static void find_behind(struct search *s)
+/* A route with a rewrite may have led to the paths of the old one. */
+static bool collect_behind(const struct fuse_vhost *vhost, void *data)
 {
-    const struct fuse_vhost *vhost = fuse_model_vhost(s->model, s->old->route->host);
-    for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
+    struct search *s = data;
+    bool is_same_host = strcmp(vhost->host, s->old->route->host) == 0;
+    for (unsigned i = 0; i < vhost->n_entries; i++) {
         const struct fuse_entry *entry = vhost->entries[i];
-        if (paths_meet(s->old->route, entry->route) && fuse_order(s->old, entry) < 0) {
+        if (entry != s->old && ((is_same_host && paths_meet(s->old->route, entry->route) &&
+                                 fuse_order(s->old, entry) < 0) ||
+                                (fuse_routes_share_a_target(s->old->route, entry->route) &&
+                                 fuse_bypass_rewrites(entry->route)))) {
             s->behind = array_grow(s->behind, &s->behind_cap, s->n_behind + 1, sizeof entry);
             s->behind[s->n_behind++] = entry;
         }
     }
+    return true;
 }
 
 static void search(struct search *s)
@@ -424,19 +506,9 @@ static void search(struct search *s)
                        (s->own == NULL || !fuse_covers(s->own->route, s->old->route) ||
                         fuse_order(s->own, s->old) > 0);
     if (s->old_is_lifted) {
-        find_behind(s);
+        fuse_model_each_vhost(s->model, collect_behind, s);
     }
-    if (s->own != NULL && has_guard(s->own->route)) {
-        check_as_guarded(s, s->own);
-    }
-    const char *old = s->old != NULL ? s->old->route->host : s->own->route->host;
-    const char *own = s->own != NULL ? s->own->route->host : old;
-    const struct fuse_vhost *vhost = fuse_model_vhost(s->model, own);
-    if (own[0] == '*' || strcmp(old, own) != 0) {
-        fuse_model_each_vhost(s->model, check_guarded_of, s);
-    } else if (vhost != NULL) {
-        check_guarded_of(vhost, s);
-    }
+    fuse_model_each_vhost(s->model, check_host, s);
     free(s->behind);
 }
 

@@ -1,7 +1,11 @@
-/* Finds guards that a client can avoid. A guard is an authorization server or a rate limit. It can be
- * avoided if an open route, which lacks it, leads to the same target for the same path, and the client
- * chooses between the two: by its method, a header, a query parameter or its host. Or a rewrite in either
- * route lets the target get some path from both.
+/* Finds guards that a client can avoid. A guard is an authorization server, a list of addresses or a rate
+ * limit. It belongs to its target: it can be avoided if an open route, which lacks it, leads to the same
+ * handler there. The client chooses between the two routes by its method, a header, a query parameter, its
+ * host or the listener. Or it sends another path: one that a rewrite in either route makes the same, one
+ * with a final "/" more or less, or another path of the same RPC method (methods.h).
+ *
+ * A route that is marked as public is no such way, and neither is one for local programs only.
+ * Also finds the routes that pass on a client's own copy of a login's header (logins.h).
  *
  * Regular expressions are compared by their literal beginnings, so a warning may be needless.
  * Threads: as the model's. */
@@ -13,7 +17,7 @@
 
 /* Warns of what holds once `route` has replaced the route `name`, which need not exist. NULL deletes that.
  * These are the cases of which `route` is a part, and those that the replaced route has prevented.
- * Each guarded route is named once, and at most 8 are. */
+ * Each pair of routes is named, up to 32. Scans all routes. */
 void fuse_bypass_check(const struct fuse_model *model, const char *name,
                        const struct fuse_route *route, struct fuse_problems *problems);
 /* Warns of the cases of the route that wins a request for `path`, which may have a query string. */

@@ -3,10 +3,11 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "base/array.h"
+#include "base/host_port.h"
 #include "fuse/control_plane/checks/shadow.h"
 #include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/order.h"
-#include "platform/local_route.h"
 
 /* ---- paths ---- */
 
@@ -114,6 +115,7 @@ void fuse_overlap_append_place(const struct fuse_route *route, struct chassis_bu
 /* ---- routes ---- */
 
 struct search {
+    const struct fuse_model *model;
     struct fuse_entry entry;
     const struct fuse_entry *present; /* NULL unless it matches all that the new version does */
     struct shape shape;
@@ -127,6 +129,36 @@ struct search {
 static bool comes_first(const struct fuse_entry *entry, const struct fuse_entry *other)
 {
     return strcmp(entry->route->host, other->route->host) != 0 || fuse_order(entry, other) < 0;
+}
+
+static bool is_service(const struct fuse_model *model, const struct fuse_target *target,
+                       const char *name)
+{
+    char address[HOST_PORT_SIZE];
+    host_port_join(target->host, target->port, address, sizeof address);
+    const struct fuse_service *service = fuse_model_service(model, name);
+    for (unsigned i = 0; service != NULL && i < service->n_instances; i++) {
+        if (strcmp(service->instances[i]->http_address, address) == 0 ||
+            strcmp(service->instances[i]->rpc_address, address) == 0) {
+            return true;
+        }
+    }
+    return strcmp(target->service, name) == 0;
+}
+
+/* The requests of such a route carry the credentials of operators, whatever their path is. */
+static bool leads_to_platform(const struct fuse_model *model, const struct fuse_route *route)
+{
+    static const char *const names[] = {"console", "blueprint", "catalyst",
+                                        "fuse",    "draco",     "drasi"};
+    for (unsigned i = 0; i < route->n_targets; i++) {
+        for (size_t k = 0; k < ARRAY_LEN(names); k++) {
+            if (is_service(model, &route->targets[i], names[k])) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 static enum fuse_overlap compare_with(const struct search *s, const struct fuse_entry *entry)
@@ -151,7 +183,8 @@ static enum fuse_overlap compare_with(const struct search *s, const struct fuse_
     bool lies_below = other->path_kind == FUSE_PATH_PREFIX &&
                       strncmp(s->shape.text, other->path, len) == 0 &&
                       strspn(s->shape.text + len, "/") < strcspn(s->shape.text + len, ANY_SEGMENT);
-    if (lies_below && names_service(&s->shape, len, route->targets[0].service)) {
+    if (lies_below && names_service(&s->shape, len, route->targets[0].service) &&
+        !leads_to_platform(s->model, other)) {
         return FUSE_TAKES_OWN_NAME;
     }
     return lies_below || !same_host ? FUSE_TAKES_PART : FUSE_TAKES_ANY;
@@ -197,8 +230,11 @@ enum fuse_overlap fuse_overlap_find(const struct fuse_model *model, const struct
 {
     const struct fuse_entry *present = fuse_model_route(model, route->name);
     const struct fuse_route *versions[] = {route, present != NULL ? present->route : route};
-    struct search s = {
-        .shape = make_shape(route), .is_foreign = is_foreign, .data = data, .from = ret_from};
+    struct search s = {.model = model,
+                       .shape = make_shape(route),
+                       .is_foreign = is_foreign,
+                       .data = data,
+                       .from = ret_from};
     struct fuse_route merged = *route;
     for (int i = 0; i < (versions[1]->n_listeners != 0 ? 2 : 1); i++) {
         merged.listeners = versions[i]->listeners;
@@ -219,11 +255,6 @@ struct guard_search {
     const struct fuse_entry *present; /* NULL unless its match covers that of the new version */
     const struct fuse_route *found;
 };
-
-static bool is_local(const struct fuse_route *route)
-{
-    return route->n_listeners == 1 && strcmp(route->listeners[0], LOCAL_LISTENER) == 0;
-}
 
 static bool is_confined(const struct fuse_route *route)
 {
@@ -252,7 +283,7 @@ static bool guards_services_of(const struct fuse_route *other, const struct fuse
     }
     return (fuse_route_keeps_out(other) || other->filters->body_bytes_max != 0 ||
             is_confined(other)) &&
-           !is_local(other) && share_a_service(other, route);
+           !fuse_route_is_local(other) && share_a_service(other, route);
 }
 
 /* A confined route is absent from some listener or group, so there its rank protects nothing. The
@@ -261,7 +292,7 @@ static bool gets_past(const struct fuse_entry *entry, const struct fuse_entry *g
 {
     const struct fuse_route *route = entry->route, *other = guarded->route;
     const struct shape ours = make_shape(route), theirs = make_shape(other);
-    if (is_local(route) || !shapes_meet(&ours, &theirs) ||
+    if (fuse_route_is_local(route) || !shapes_meet(&ours, &theirs) ||
         !fuse_lists_meet(route->methods, route->n_methods, other->methods, other->n_methods)) {
         return false;
     }

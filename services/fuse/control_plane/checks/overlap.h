@@ -10,8 +10,9 @@
 
 enum fuse_overlap {
     FUSE_TAKES_NOTHING,
-    FUSE_TAKES_OWN_NAME, /* from a shorter prefix, only paths that name the route's service */
-    FUSE_TAKES_PART,     /* from a shorter prefix, or from a less exact host */
+    /* from a shorter prefix that does not lead to the platform, only paths that name the route's service */
+    FUSE_TAKES_OWN_NAME,
+    FUSE_TAKES_PART, /* from a shorter prefix, or from a less exact host */
     FUSE_TAKES_ANY,
 };
 /* The most that `route` takes from the routes for which `is_foreign` holds, beyond what its present

@@ -129,6 +129,12 @@ static bool has_boundary(const struct fuse_route *b, struct chassis_view known, 
                            : b->path_kind == FUSE_PATH_EXACT || fuse_route_needs_boundary(b);
 }
 
+struct chassis_view fuse_path_beginning(const struct fuse_route *route)
+{
+    return route->path_kind == FUSE_PATH_REGEX ? fuse_pattern_beginning(route->path)
+                                               : chassis_view_str(route->path);
+}
+
 bool fuse_path_covers(const struct fuse_route *a, const struct fuse_route *b)
 {
     struct chassis_view x = chassis_view_str(a->path), y = chassis_view_str(b->path);
@@ -404,6 +410,23 @@ static void check_fallbacks(const struct fuse_model *model, const struct fuse_ro
     }
 }
 
+/* Such a host is meant for the clients of xds:///NAME. */
+static void check_service_as_host(const struct fuse_model *model, const struct fuse_route *route,
+                                  struct fuse_problems *problems)
+{
+    bool is_service = fuse_model_service(model, route->host) != NULL;
+    for (unsigned i = 0; i < route->n_targets; i++) {
+        is_service = is_service || strcmp(route->targets[i].service, route->host) == 0;
+    }
+    if (is_service && route->n_targets != 0 && route->n_groups + route->n_listeners == 0) {
+        fuse_problem_warning(problems, "groups", "",
+                             "the host '%.100s' is a service's name, and every entry port serves "
+                             "the route to whoever sends that host: to keep it to gRPC clients, "
+                             "give it their node group",
+                             route->host);
+    }
+}
+
 void fuse_shadow_check(const struct fuse_model *model, const struct fuse_route *route,
                        struct fuse_problems *problems)
 {
@@ -429,6 +452,7 @@ void fuse_shadow_check(const struct fuse_model *model, const struct fuse_route *
     check_targets(model, route, problems);
     check_places(model, route, problems);
     check_fallbacks(model, route, old, problems);
+    check_service_as_host(model, route, problems);
     if (route->filters->auth != NULL) {
         check_auth(model, route->filters->auth, problems);
     }

@@ -11,6 +11,8 @@
 
 /* "*.b" covers "x.b" and "*.x.b". */
 bool fuse_host_covers(const char *a, const char *b);
+/* The text with which all paths of the route begin. */
+struct chassis_view fuse_path_beginning(const struct fuse_route *route);
 /* True if `a` matches every path that `b` matches. */
 bool fuse_path_covers(const struct fuse_route *a, const struct fuse_route *b);
 /* True if `a` is in every group and on every listener of `b`. */
@@ -27,7 +29,7 @@ bool fuse_covers(const struct fuse_route *a, const struct fuse_route *b);
  * has the same match and priority and shares a group and a listener, so the older would always win.
  * Warnings: an earlier route covers it, it covers a later route (one each), a target service is not
  * registered or cannot be reached (one each), a host refuses its path or another's,
- * a guard can be avoided (bypass.h). Scans all routes of the host, which takes 0.3 to 2 ms for 10,000. Do not
+ * a guard can be avoided (bypass.h). Scans all routes, which takes 0.3 to 2 ms for 10,000. Do not
  * call it for every route of a long list. */
 void fuse_shadow_check(const struct fuse_model *model, const struct fuse_route *route,
                        struct fuse_problems *problems);

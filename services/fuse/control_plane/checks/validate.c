@@ -19,6 +19,7 @@ static void add(struct fuse_problems *problems, bool is_error, const char *field
     }
     struct fuse_problem *p = &problems->items[problems->n++];
     p->is_error = is_error;
+    p->names_other_host = false;
     snprintf(p->field, sizeof p->field, "%s", field);
     snprintf(p->route, sizeof p->route, "%s", route);
     vsnprintf(p->text, sizeof p->text, format, args);

@@ -19,12 +19,13 @@
 
 #include <chassis/buf.h>
 
-enum { FUSE_PROBLEMS_MAX = 64, FUSE_PROBLEM_TEXT_MAX = 240 };
+enum { FUSE_PROBLEMS_MAX = 64, FUSE_PROBLEM_TEXT_MAX = 400 };
 struct fuse_problem {
     bool is_error; /* else a warning */
     char field[80];
     char text[FUSE_PROBLEM_TEXT_MAX];
-    char route[129]; /* the other route; "" = none */
+    char route[129];       /* the other route; "" = none */
+    bool names_other_host; /* that route has another host, which the reader may not see */
 };
 /* The caller's memory, zero-initialised. Problems that do not fit are only counted. */
 struct fuse_problems {

@@ -359,6 +359,22 @@ static void advise_changes(unsigned target, const char *member, const struct fus
     }
 }
 
+static void advise_credentials(const struct fuse_header_changes *c, const char *field,
+                               struct fuse_problems *problems)
+{
+    static const char *const credentials[] = {"authorization", "cookie", "proxy-authorization"};
+    for (unsigned i = 0; i < c->n_set + c->n_add; i++) {
+        const char *name = i < c->n_set ? c->set[i].name : c->add[i - c->n_set].name;
+        if (names(credentials, ARRAY_LEN(credentials), name)) {
+            fuse_problem_warning(
+                problems, field, NULL,
+                "the value of '%s' is no secret here: whoever may read routes sees "
+                "it, as viewers do, and the route's history keeps it",
+                name);
+        }
+    }
+}
+
 static void advise_targets(const struct fuse_route *r, struct fuse_problems *problems)
 {
     const struct fuse_filters *f = r->filters;
@@ -370,6 +386,9 @@ static void advise_targets(const struct fuse_route *r, struct fuse_problems *pro
                                  "is 0 or left out, so the target gets no request");
         }
         if (f->of_targets != NULL) {
+            char field[80];
+            snprintf(field, sizeof field, "targets[%u].request_headers", i);
+            advise_credentials(&f->of_targets[i].request, field, problems);
             advise_changes(i, "request_headers", &f->of_targets[i].request, &f->headers.request,
                            problems);
             advise_changes(i, "response_headers", &f->of_targets[i].response, &f->headers.response,
@@ -390,6 +409,7 @@ void fuse_route_warnings(const struct fuse_route *route, struct fuse_problems *p
     advise_matches("match.query_matches", route->queries, 0, route->n_queries, problems);
     advise_headers(route, problems);
     advise_targets(route, problems);
+    advise_credentials(&route->filters->headers.request, "request_headers", problems);
     if (route->filters->auth != NULL) {
         advise_copied(route, problems);
     }

@@ -283,6 +283,7 @@ static void convert_all(struct fuse_converting *c, const NET(Route) * message,
     convert_where(c, message, defaults->service);
     draft->http2 = message->enable_http2;
     draft->gateway_api = message->gateway_api;
+    draft->is_public = message->public_;
     draft->priority = message->priority;
     if (message->priority < -PRIORITY_MAX || message->priority > PRIORITY_MAX) {
         fuse_problem_error(c->problems, "priority", "is %d: -1,000 to 1,000 are allowed",

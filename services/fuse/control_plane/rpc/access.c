@@ -283,3 +283,26 @@ void fuse_hide_auth_instances(struct chassis_call *call, const struct fuse_route
         server->n_endpoints = 0;
     }
 }
+
+bool fuse_may_see(struct chassis_call *call, const char *host)
+{
+    return access_passes(call,
+                         &(struct access_need){ACCESS_READ_ROUTES, .name = chassis_view_str(host),
+                                               .others = 1 << ACCESS_WRITE_ROUTES});
+}
+
+struct fuse_problem fuse_hide_other_route(struct chassis_call *call, const struct fuse_model *model,
+                                          const struct fuse_problem *problem)
+{
+    const struct fuse_entry *other =
+        problem->names_other_host ? fuse_model_route(model, problem->route) : NULL;
+    if (!problem->names_other_host ||
+        (other != NULL &&
+         (fuse_may_see(call, other->route->host) || exposes_all_targets(call, other->route)))) {
+        return *problem;
+    }
+    return (struct fuse_problem){
+        .field = "match",
+        .text = "a guard can be avoided: a route of another host, which you may not read, has the "
+                "same target"};
+}

@@ -5,6 +5,7 @@
 #ifndef FUSE_CONTROL_PLANE_RPC_ACCESS_H
 #define FUSE_CONTROL_PLANE_RPC_ACCESS_H
 
+#include "../checks/validate.h"
 #include "rpc/access/guard.h"
 #include "parts.h"
 
@@ -43,5 +44,11 @@ void fuse_hide_instances(struct chassis_call *call, const struct fuse_route *rou
 /* The same for its authorization server. NULL is fine. */
 void fuse_hide_auth_instances(struct chassis_call *call, const struct fuse_route *route,
                               ROUTING(TargetState) * server);
+
+/* True if the caller may read the routes of this host. The call does not fail. */
+bool fuse_may_see(struct chassis_call *call, const char *host);
+/* The problem as the caller may read it: without the name and host of a route that it may not. */
+struct fuse_problem fuse_hide_other_route(struct chassis_call *call, const struct fuse_model *model,
+                                          const struct fuse_problem *problem);
 
 #endif

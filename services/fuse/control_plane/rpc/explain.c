@@ -104,23 +104,17 @@ static void add_effects(ROUTING(ExplainResponse) * res, struct fuse_effects effe
     }
 }
 
-static bool may_see(struct chassis_call *call, const char *host)
-{
-    return access_passes(call,
-                         &(struct access_need){ACCESS_READ_ROUTES, .name = chassis_view_str(host),
-                                               .others = 1 << ACCESS_WRITE_ROUTES});
-}
-
 static void add_problems(ROUTING(ExplainResponse) * res, struct chassis_call *call,
                          const struct fuse_entry *winner, const char *path)
 {
     const struct fuse_rpc *rpc = chassis_call_data(call);
     struct chassis_arena *arena = chassis_call_answer_arena(call);
     struct fuse_problems *problems = chassis_arena_zalloc(arena, sizeof *problems);
-    if (may_see(call, winner->route->host)) { /* a fallback has another host than the request */
+    if (fuse_may_see(call,
+                     winner->route->host)) { /* a fallback has another host than the request */
         fuse_bypass_explain(rpc->model, winner, path, problems);
     }
-    res->problems = fuse_message_problems(arena, problems, &res->n_problems);
+    res->problems = fuse_message_problems(arena, call, problems, &res->n_problems);
 }
 
 static void reply(struct chassis_call *call, const struct fuse_request *request,
@@ -132,7 +126,7 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
     res.verdicts = chassis_arena_alloc(arena, (decision->n_verdicts + 1) * sizeof *res.verdicts);
     for (unsigned i = 0; i < decision->n_verdicts; i++) {
         const struct fuse_verdict *v = &decision->verdicts[i];
-        if (!may_see(call, v->entry->route->host)) {
+        if (!fuse_may_see(call, v->entry->route->host)) {
             continue;
         }
         ROUTING(Verdict) *verdict = ROUTING_NEW(arena, verdict);
@@ -148,8 +142,12 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
         const ROUTING(ExplainRequest) *req = chassis_call_request(call);
         const char *client =
             fuse_forwarding_find_client(request, arrival->trust, req->client, arena);
-        add_effects(&res, fuse_effects_of(route, request, &arrival->entrance, client, arena),
+        struct fuse_logins logins;
+        fuse_logins_init(&logins, rpc->model);
+        add_effects(&res,
+                    fuse_effects_of(route, request, &arrival->entrance, client, &logins, arena),
                     arena);
+        fuse_logins_fini(&logins);
     }
     res.winner = route != NULL ? (char *)(uintptr_t)route->name : res.winner;
     if (route != NULL) {
@@ -182,7 +180,7 @@ static bool reply_to_challenge(struct chassis_call *call, const struct fuse_requ
     fuse_look_init(&look, request);
     const char *thumbprint = rpc->certificates->ops->thumbprint(rpc->certificates, look.host);
     bool answered = thumbprint != NULL && len != 0 && len <= FUSE_CHALLENGE_TOKEN_MAX &&
-                    len == strcspn(token, "?") && may_see(call, look.host);
+                    len == strcspn(token, "?") && fuse_may_see(call, look.host);
     fuse_look_fini(&look);
     if (answered) {
         ROUTING(ExplainResponse) res = ROUTING_INIT(EXPLAIN_RESPONSE);

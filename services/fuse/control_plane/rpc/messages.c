@@ -2,22 +2,24 @@
 #include "base/host_port.h"
 #include "../reach.h"
 #include "../filters.h"
+#include "access.h"
 #include "parts.h"
 #include "../checks/shadow.h"
 #include "proto/timestamp.h"
 
-ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena,
+ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena, struct chassis_call *call,
                                           const struct fuse_problems *problems, size_t *ret_n)
 {
+    const struct fuse_rpc *rpc = chassis_call_data(call);
     ROUTING(Problem) **list = chassis_arena_alloc(arena, (problems->n + 1) * sizeof *list);
     for (unsigned i = 0; i < problems->n; i++) {
-        const struct fuse_problem *p = &problems->items[i];
+        const struct fuse_problem p = fuse_hide_other_route(call, rpc->model, &problems->items[i]);
         list[i] = ROUTING_NEW(arena, problem);
-        list[i]->severity = p->is_error ? DRAFT__ROUTING__V1__PROBLEM__SEVERITY__ERROR
-                                        : DRAFT__ROUTING__V1__PROBLEM__SEVERITY__WARNING;
-        list[i]->field = chassis_arena_strdup(arena, p->field);
-        list[i]->text = chassis_arena_strdup(arena, p->text);
-        list[i]->route = chassis_arena_strdup(arena, p->route);
+        list[i]->severity = p.is_error ? DRAFT__ROUTING__V1__PROBLEM__SEVERITY__ERROR
+                                       : DRAFT__ROUTING__V1__PROBLEM__SEVERITY__WARNING;
+        list[i]->field = chassis_arena_strdup(arena, p.field);
+        list[i]->text = chassis_arena_strdup(arena, p.text);
+        list[i]->route = chassis_arena_strdup(arena, p.route);
     }
     *ret_n = problems->n;
     return list;
@@ -144,9 +146,10 @@ static void add_quarantine(struct chassis_view record, void *data)
     q->items[q->n++] = message;
 }
 
-ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, const struct fuse_rpc *rpc,
+ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, struct chassis_call *call,
                                          const struct fuse_entry *entry, unsigned with)
 {
+    const struct fuse_rpc *rpc = chassis_call_data(call);
     ROUTING(RouteState) *s = ROUTING_NEW(arena, route_state);
     struct quarantines quarantines = {.arena = arena};
     if (core__control_plane__networking__v1__route__decode(entry->route->encoded, arena, &s->route,
@@ -162,7 +165,7 @@ ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, const stru
     if (with & FUSE_WITH_PROBLEMS) {
         struct fuse_problems *problems = chassis_arena_zalloc(arena, sizeof *problems);
         fuse_shadow_check(rpc->model, entry->route, problems);
-        s->problems = fuse_message_problems(arena, problems, &s->n_problems);
+        s->problems = fuse_message_problems(arena, call, problems, &s->n_problems);
     }
     if (with & FUSE_WITH_TARGETS) {
         s->targets = fuse_message_targets(arena, rpc->model, entry->route, &s->n_targets);

@@ -47,7 +47,7 @@ struct fuse_withdrawal {
 
 /* --- messages (messages.c); all live in the arena, which has no limit --- */
 
-ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena,
+ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena, struct chassis_call *call,
                                           const struct fuse_problems *problems, size_t *ret_n);
 ROUTING(TargetState) * *fuse_message_targets(struct chassis_arena *arena,
                                              const struct fuse_model *model,
@@ -57,7 +57,7 @@ ROUTING(TargetState) * fuse_message_auth(struct chassis_arena *arena,
                                          const struct fuse_model *model,
                                          const struct fuse_route *route);
 enum { FUSE_WITH_PROBLEMS = 1, FUSE_WITH_TARGETS = 2 };
-ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, const struct fuse_rpc *rpc,
+ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, struct chassis_call *call,
                                          const struct fuse_entry *entry, unsigned with);
 
 /* --- handlers --- */

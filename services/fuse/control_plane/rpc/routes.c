@@ -80,7 +80,7 @@ static void on_got(int code, const struct chassis_error *err,
         return;
     }
     unsigned with = FUSE_WITH_TARGETS | (req->without_problems ? 0 : FUSE_WITH_PROBLEMS);
-    ROUTING(RouteState) *state = fuse_message_state(arena, rpc, entry, with);
+    ROUTING(RouteState) *state = fuse_message_state(arena, call, entry, with);
     fuse_hide_instances(call, entry->route, state->targets, state->n_targets);
     fuse_hide_auth_instances(call, entry->route, state->authorization_server);
     struct fuse_record record = {.actor = chassis_view_str(entry->actor)};

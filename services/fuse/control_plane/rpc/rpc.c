@@ -171,16 +171,19 @@ static void review_route(const struct fuse_rpc *rpc, const struct fuse_route *ro
     }
 }
 
-static char **problem_texts(struct chassis_arena *arena, const struct fuse_problems *const *lists,
+static char **problem_texts(struct chassis_call *call, const struct fuse_problems *const *lists,
                             unsigned n_lists, size_t *ret_n)
 {
+    const struct fuse_rpc *rpc = chassis_call_data(call);
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
     char **texts = chassis_arena_alloc(arena, n_lists * FUSE_PROBLEMS_MAX * sizeof *texts);
     size_t n = 0;
     for (unsigned k = 0; k < n_lists; k++) {
         for (unsigned i = 0; i < lists[k]->n; i++) {
-            const struct fuse_problem *p = &lists[k]->items[i];
-            texts[n++] = chassis_arena_printf(arena, "%s%s%s", p->field,
-                                              p->field[0] != '\0' ? ": " : "", p->text);
+            const struct fuse_problem p =
+                fuse_hide_other_route(call, rpc->model, &lists[k]->items[i]);
+            texts[n++] = chassis_arena_printf(arena, "%s%s%s", p.field,
+                                              p.field[0] != '\0' ? ": " : "", p.text);
         }
     }
     *ret_n = n;
@@ -198,7 +201,7 @@ static void reply_added(struct chassis_call *call, const char *name, bool ok, ui
                   : CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__INVALID_REQUEST;
     res.name = chassis_arena_strdup(arena, name);
     res.version = version;
-    res.problems = problem_texts(arena, lists, more != NULL ? 2 : 1, &res.n_problems);
+    res.problems = problem_texts(call, lists, more != NULL ? 2 : 1, &res.n_problems);
     const NET(AddRouteRequest) *req = chassis_call_request(call);
     struct fuse_rpc *rpc = chassis_call_data(call);
     rpc->more_follow(rpc->data, req->more_follow);
@@ -311,7 +314,7 @@ static void validate(struct chassis_call *call, const ROUTING(ValidateRequest) *
         review_route(rpc, conversion->route, &conversion->problems);
         fuse_shadow_check(rpc->model, conversion->route, &conversion->problems);
     }
-    res.problems = fuse_message_problems(arena, &conversion->problems, &res.n_problems);
+    res.problems = fuse_message_problems(arena, call, &conversion->problems, &res.n_problems);
     routing_validate_reply(call, &res);
 }
 
@@ -322,8 +325,7 @@ static void on_deleted(const struct fuse_result *result, void *call)
     NET(DeleteRouteResponse) res = NET_INIT(DELETE_ROUTE_RESPONSE);
     res.code = CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_CODE__DELETE_ROUTE_OK;
     res.version = result->version;
-    res.problems =
-        problem_texts(chassis_call_answer_arena(call), &result->problems, 1, &res.n_problems);
+    res.problems = problem_texts(call, &result->problems, 1, &res.n_problems);
     answer(call, result, &res);
 }
 
@@ -344,7 +346,7 @@ static void on_rolled_back(const struct fuse_result *result, void *data)
         return;
     }
     res.version = result->version;
-    res.problems = fuse_message_problems(arena, result->problems, &res.n_problems);
+    res.problems = fuse_message_problems(arena, call, result->problems, &res.n_problems);
     routing_rollback_reply(call, &res);
 }
 

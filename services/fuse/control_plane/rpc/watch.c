@@ -32,7 +32,7 @@ static bool send_entry(struct fuse_watch *w, ROUTING(RouteEvent__Type) type,
     struct chassis_arena arena;
     unsigned with = fuse_model_n_routes(w->rpc->model) <= PROBLEMS_UP_TO ? FUSE_WITH_PROBLEMS : 0;
     chassis_arena_init(&arena, NULL, 0, 0);
-    bool sent = send_event(w, type, fuse_message_state(&arena, w->rpc, entry, with));
+    bool sent = send_event(w, type, fuse_message_state(&arena, w->call, entry, with));
     chassis_arena_fini(&arena);
     return sent;
 }

@@ -124,14 +124,18 @@ static bool server_needs(const struct fuse_auth *auth, const char *name)
 }
 
 const ProtobufCMessage *fuse_auth_removals(const struct fuse_auth *auth,
+                                           struct fuse_header_names removed,
                                            struct chassis_arena *arena)
 {
     Envoy__Extensions__Filters__Http__HeaderMutation__V3__HeaderMutationPerRoute *to =
         ENVOY_NEW(arena, extensions__filters__http__header_mutation__v3__header_mutation_per_route);
-    MUTATION **removals =
-        chassis_arena_alloc(arena, (auth->n_response_headers + 1) * sizeof(void *));
+    unsigned n_own = auth != NULL && !auth->copies_all ? auth->n_response_headers : 0;
+    MUTATION **removals = chassis_arena_alloc(arena, (removed.n + n_own + 1) * sizeof(void *));
     size_t n = 0;
-    for (unsigned i = 0; i < auth->n_response_headers && !auth->copies_all; i++) {
+    for (unsigned i = 0; i < removed.n; i++) {
+        removals[n++] = fuse_filters_remove_spellings(removed.items[i], arena);
+    }
+    for (unsigned i = 0; i < n_own; i++) {
         if (!server_needs(auth, auth->response_headers[i])) {
             removals[n++] = fuse_filters_remove_spellings(auth->response_headers[i], arena);
         }

@@ -9,6 +9,7 @@
 #include "envoy/config/common/mutation_rules/v3/mutation_rules.pb-c.h"
 #include "envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.pb-c.h"
 #include "fuse/control_plane/filters.h"
+#include "fuse/control_plane/logins.h"
 #include "fuse/xds/resources/resources.h"
 #include "fuse/xds/resources/route_message.h"
 
@@ -48,9 +49,10 @@ void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
  * ones, except the limit of bodies. */
 void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_arena *arena);
 void fuse_http_filters_of_host(ROUTE(VirtualHost) * to, struct chassis_arena *arena);
+/* `removed` are the headers that the logins of other routes set (logins.h). */
 void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route,
                                  const struct fuse_socket_listener *listener,
-                                 struct chassis_arena *arena);
+                                 struct fuse_header_names removed, struct chassis_arena *arena);
 /* A regular expression for the values of Origin that this entry of `cors` allows. */
 const char *fuse_http_filters_origin(const char *origin, struct chassis_arena *arena);
 
@@ -66,8 +68,9 @@ const ProtobufCMessage *fuse_body_limit_of(uint32_t bytes_max, struct chassis_ar
 /* auth.c: the configurations of that HTTP filter */
 const ProtobufCMessage *fuse_auth_of_listener(struct chassis_arena *arena);
 /* For the filter header_mutation before it: removes the client's own copies of the headers that the
- * server sets. NULL if there are none. */
+ * server sets, and `removed`. `auth` may be NULL. NULL if there are none. */
 const ProtobufCMessage *fuse_auth_removals(const struct fuse_auth *auth,
+                                           struct fuse_header_names removed,
                                            struct chassis_arena *arena);
 const ProtobufCMessage *fuse_auth_off(struct chassis_arena *arena);
 const ProtobufCMessage *fuse_auth_of_route(const struct fuse_route *route,

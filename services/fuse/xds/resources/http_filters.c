@@ -280,7 +280,7 @@ static const ProtobufCMessage *compression_on(struct chassis_arena *arena)
 
 void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route,
                                  const struct fuse_socket_listener *listener,
-                                 struct chassis_arena *arena)
+                                 struct fuse_header_names removed, struct chassis_arena *arena)
 {
     bool tls = fuse_listener_has_tls(listener);
     const struct fuse_filters *f = route->filters;
@@ -289,7 +289,7 @@ void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *rou
         f->cors.n_origins != 0 ? cors_of(&f->cors, arena) : NULL,
         f->rate_limit.requests != 0 ? rate_limit_of(&f->rate_limit, arena) : NULL,
         f->body_bytes_max != 0 ? fuse_body_limit_of(f->body_bytes_max, arena) : NULL,
-        f->auth != NULL ? fuse_auth_removals(f->auth, arena) : NULL,
+        fuse_auth_removals(f->auth, removed, arena),
         f->auth != NULL ? fuse_auth_of_route(route, arena) : NULL,
         f->sticky.cookie[0] != '\0' ? sticky_of(&f->sticky, tls, arena) : NULL,
         f->compress ? compression_on(arena) : NULL};

@@ -122,10 +122,11 @@ static MUTATION *addition_of(CORE(HeaderValueOption) * header, struct chassis_ar
 
 static size_t remove_claims(enum fuse_trust trust, MUTATION **list, struct chassis_arena *arena)
 {
-    const char *patterns[FUSE_DROPPED_MAX];
-    unsigned n = fuse_forwarding_list_dropped(trust, patterns);
-    for (unsigned i = 0; i < n; i++) {
-        list[i] = fuse_filters_remove_matching(patterns[i], arena);
+    size_t n = 0;
+    for (unsigned i = 0; i < FUSE_DROPPED_KINDS; i++) {
+        if (trust <= fuse_dropped_headers[i].up_to) {
+            list[n++] = fuse_filters_remove_matching(fuse_dropped_headers[i].pattern, arena);
+        }
     }
     return n;
 }
@@ -136,7 +137,7 @@ static size_t remove_claims(enum fuse_trust trust, MUTATION **list, struct chass
 static void forward(HTTP(HttpConnectionManager) * http, const struct fuse_statics *statics,
                     enum fuse_trust trust, struct chassis_arena *arena)
 {
-    MUTATION **list = chassis_arena_alloc(arena, (FUSE_DROPPED_MAX + 3) * sizeof(void *));
+    MUTATION **list = chassis_arena_alloc(arena, (FUSE_DROPPED_KINDS + 3) * sizeof(void *));
     size_t n = remove_claims(trust, list, arena);
     list[n++] = addition_of(
         fuse_message_header(arena, "x-forwarded-host", "%REQ(:authority)%", false), arena);

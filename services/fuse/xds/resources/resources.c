@@ -2,6 +2,7 @@
 
 #include "base/array.h"
 #include "base/hash.h"
+#include "fuse/control_plane/logins.h"
 #include "fuse/xds/resources/names.h"
 #include "fuse/xds/resources/part.h"
 
@@ -221,10 +222,29 @@ static void touch_tls(struct touching *t, const char *service)
     fuse_model_each_route(fuse_snapshot_model(t->source->snapshot), touch_own_clusters, t);
 }
 
+/* The headers of a login are removed on the routes of all listeners and groups (logins.h). */
+static void touch_listeners(struct touching *t, const struct fuse_route *route)
+{
+    const char *group = fuse_snapshot_group(t->source->snapshot);
+    for (unsigned i = 0; i < t->source->statics->n_listeners; i++) {
+        const struct fuse_socket_listener *listener = &t->source->statics->listeners[i];
+        bool has_route =
+            fuse_route_in_group(route, group) && fuse_route_on_listener(route, listener->name);
+        if (fuse_listener_is_served(listener, group) &&
+            (has_route || fuse_logins_has_headers(route))) {
+            touch(t, FUSE_ROUTES, chassis_arena_printf(&t->arena, "listener/%s", listener->name));
+        }
+    }
+}
+
 static void touch_route(struct touching *t, const struct fuse_entry *entry)
 {
     const char *group = fuse_snapshot_group(t->source->snapshot);
-    if (entry == NULL || !fuse_route_in_group(entry->route, group)) {
+    if (entry == NULL) {
+        return;
+    }
+    if (!fuse_route_in_group(entry->route, group)) {
+        touch_listeners(t, entry->route);
         return;
     }
     const struct fuse_route *route = entry->route;
@@ -242,13 +262,7 @@ static void touch_route(struct touching *t, const struct fuse_entry *entry)
     if (route->host[0] != '*') {
         touch_proxyless(t, route->host);
     }
-    for (unsigned i = 0; i < t->source->statics->n_listeners; i++) {
-        const struct fuse_socket_listener *listener = &t->source->statics->listeners[i];
-        if (fuse_listener_is_served(listener, group) &&
-            fuse_route_on_listener(route, listener->name)) {
-            touch(t, FUSE_ROUTES, chassis_arena_printf(&t->arena, "listener/%s", listener->name));
-        }
-    }
+    touch_listeners(t, route);
 }
 
 void fuse_resource_touched(const struct fuse_resource_source *source,

@@ -1,8 +1,12 @@
 /* RouteConfigurations. One resource can have ten thousand routes. Each route is built in its own
  * arena and appended at once, so memory use stays at the size of the result. */
+#include <ctype.h>
+
 #include "base/view.h"
 #include "envoy/config/route/v3/route.pb-c.h"
 #include "fuse/control_plane/checks/ambiguous.h"
+#include "fuse/control_plane/checks/shadow.h"
+#include "fuse/control_plane/checks/wrong_case.h"
 #include "fuse/control_plane/contract.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/xds/resources/filters.h"
@@ -28,6 +32,8 @@ struct building {
     struct fuse_entrance entrance;
     enum fuse_audience audience;
     bool has_any_host;
+    struct fuse_logins logins;
+    struct fuse_host_guards guards; /* of the present host */
     struct chassis_buf *out;
     struct chassis_buf vhost, piece; /* scratch */
     uint64_t revision;
@@ -143,9 +149,10 @@ static void append_variant(struct building *b, struct variant v, struct chassis_
     if (v.kind == ALLOWED_ORIGIN) {
         fuse_filters_allow_origin(route, &f->cors, arena);
     }
-    if (b->audience == FUSE_FOR_ENVOY && f != &fuse_no_filters) {
+    struct fuse_header_names removed = fuse_logins_list_removed(&b->logins, v.route, arena);
+    if (b->audience == FUSE_FOR_ENVOY && (f != &fuse_no_filters || removed.n != 0)) {
         fuse_filters_headers(route, f, v.of_target, arena);
-        fuse_http_filters_configure(route, v.route, b->socket, arena);
+        fuse_http_filters_configure(route, v.route, b->socket, removed, arena);
     }
     bool forwards = v.kind != CLOSED && f->redirect.status == 0 && f->respond.status == 0;
     if (b->audience == FUSE_FOR_ENVOY && forwards && !v.side_effects &&
@@ -226,6 +233,53 @@ static void append_forward(struct building *b, const struct fuse_route *route,
     }
 }
 
+/* Adds a condition on the path with its query string: it begins with `text`, or with `is_whole` it is that. */
+static ROUTE(HeaderMatcher) * narrow_path(ROUTE(RouteMatch) * match, struct chassis_view text,
+                                          bool is_whole, struct chassis_arena *arena)
+{
+    MATCHER(StringMatcher) *value = MATCHER_NEW(arena, string_matcher);
+    value->match_pattern_case =
+        is_whole ? ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_EXACT
+                 : ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_PREFIX;
+    value->prefix = fuse_message_text(chassis_arena_text(arena, text)); /* a union with exact */
+    ROUTE(HeaderMatcher) *matcher = fuse_match_header(":path", value, arena);
+    fuse_match_add_header(match, matcher, arena);
+    return matcher;
+}
+
+/* A match has one expression for the path without its query string. So of `open` only the literal
+ * beginning counts. The guarded route has taken the paths in the right case already. */
+static void refuse_wrong_case_of_regex(struct building *b, const struct fuse_route *open,
+                                       const struct fuse_route *guarded,
+                                       struct chassis_arena *arena)
+{
+    ROUTE(RouteMatch) *match = fuse_match_build(guarded, FUSE_FOR_ENVOY, 0, arena);
+    match->safe_regex->regex = chassis_arena_printf(arena, "(?i)%s", match->safe_regex->regex);
+    struct chassis_view beginning = fuse_path_beginning(open);
+    if (beginning.len != 0) {
+        narrow_path(match, beginning, false, arena);
+    }
+    append_refusal(b, match);
+}
+
+/* See wrong_case.h. These routes come directly before `open`. A final "?" also stands for the end. */
+static void refuse_wrong_case(struct building *b, const struct fuse_route *open,
+                              const struct fuse_wrong_case *c, struct chassis_arena *arena)
+{
+    if (c->prefix == NULL) {
+        refuse_wrong_case_of_regex(b, open, c->guarded, arena);
+        return;
+    }
+    size_t len = strlen(c->prefix), n_forms = c->prefix[len - 1] == '?' ? 2 : 1;
+    for (size_t cut = 0; cut < n_forms; cut++) {
+        ROUTE(RouteMatch) *match = fuse_match_build(open, FUSE_FOR_ENVOY, 0, arena);
+        narrow_path(match, chassis_view(c->prefix, len - cut), cut != 0, arena)
+            ->string_match->ignore_case = true;
+        narrow_path(match, chassis_view_str(c->right), false, arena)->invert_match = true;
+        append_refusal(b, match);
+    }
+}
+
 /* Envoy can limit only a whole retry policy to some methods, so those get a route of their own. */
 static void append_piece(struct building *b, const struct fuse_route *route, unsigned piece,
                          struct chassis_arena *arena)
@@ -251,6 +305,10 @@ static bool append_entry(const struct fuse_entry *entry, void *data)
         _Alignas(16) uint8_t memory[ROUTE_MEMORY];
         struct chassis_arena arena;
         chassis_arena_init(&arena, memory, sizeof memory, 0);
+        for (const struct fuse_wrong_case *c = fuse_wrong_case_list(&b->guards, entry, &arena);
+             c != NULL; c = c->next) {
+            refuse_wrong_case(b, entry->route, c, &arena);
+        }
         append_piece(b, entry->route, piece, &arena);
         chassis_arena_fini(&arena);
     }
@@ -319,9 +377,15 @@ static void refuse_prefix(const char *prefix, void *data)
     append_refusal(data, &match);
 }
 
-/* Appends a byte of a reading (ambiguous.h) in each of its spellings. */
+/* Appends a byte of a reading (ambiguous.h) in each of its spellings. The first digits of a letter's two
+ * cases are written as one range, which is smaller, and lets a few more paths be refused. */
 static void append_spellings(uint8_t byte, struct chassis_buf *out)
 {
+    if (islower(byte)) {
+        chassis_buf_printf(out, "(?:[%c%c]|%%[%x-%x][%x%X])", byte, toupper(byte),
+                           toupper(byte) >> 4, byte >> 4, byte & 15, byte & 15);
+        return;
+    }
     chassis_buf_append_str(out, "(?:");
     if (byte > ' ' && byte <= '~' && byte != '%') {
         chassis_buf_printf(out, "\\x%02x|", byte);
@@ -388,12 +452,14 @@ static void refuse_malformed(struct building *b)
 
 static void append_candidates(struct building *b, const char *host, const char *listener)
 {
-    if (fuse_ambiguous_host_is_guarded(b->source->snapshot, host, listener)) {
+    b->guards = fuse_host_guards_collect(b->source->snapshot, host, listener);
+    if (b->guards.is_guarded) {
         refuse_malformed(b);
         fuse_ambiguous_each_defended_of_host(b->source->snapshot, host, listener, refuse_ambiguous,
                                              b);
     }
     fuse_snapshot_each_candidate(b->source->snapshot, host, listener, append_entry, b);
+    fuse_host_guards_fini(&b->guards);
 }
 
 static bool append_host(const char *host, void *data)
@@ -446,6 +512,7 @@ bool fuse_routes_build(const struct fuse_resource_source *source, const char *na
         b.plain = fuse_listener_plain_selector(listener);
         b.entrance = fuse_listener_entrance(listener);
         b.audience = FUSE_FOR_ENVOY;
+        fuse_logins_init(&b.logins, fuse_snapshot_model(source->snapshot));
         fuse_snapshot_each_host(source->snapshot, b.listener, append_host, &b);
         if (listener->https_port != 0 && !b.has_any_host) {
             append_host("*", &b);
@@ -460,6 +527,7 @@ bool fuse_routes_build(const struct fuse_resource_source *source, const char *na
     } else {
         append_proxyless(&b, name);
     }
+    fuse_logins_fini(&b.logins);
     chassis_buf_fini(&b.vhost);
     chassis_buf_fini(&b.piece);
     *ret_revision = b.revision;
