@@ -25,12 +25,22 @@ enum {
 
 /* ---- master ---- */
 
+/* After a failed reload, HAProxy 3.2 lists the worker that goes on serving among the old ones. It is
+ * the one that has seen the fewest reloads. */
+static void restore_worker(struct fuse_master *m, unsigned youngest)
+{
+    m->worker = m->old[youngest];
+    m->old[youngest] = m->old[--m->n_old];
+    m->oldest = m->oldest != m->worker ? m->oldest : 0;
+}
+
 /* "<pid> master <reloads> [failed: <n>] <uptime> <version>", "<pid> worker …"; old workers stand behind
  * "# old workers". */
 static void parse(const char *text, struct fuse_master *m)
 {
     bool old = false;
-    unsigned long most_reloads = 0;
+    unsigned long most_reloads = 0, fewest_reloads = ULONG_MAX;
+    unsigned youngest = 0;
     for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
         line += line[0] == '\n';
         char kind[16] = "", uptime[32] = "", version[64] = "";
@@ -52,10 +62,15 @@ static void parse(const char *text, struct fuse_master *m)
         } else if (strcmp(kind, "worker") == 0 && !old) {
             m->worker = (pid_t)pid;
         } else if (strcmp(kind, "worker") == 0 && m->n_old < FUSE_MASTER_OLD_MAX) {
+            youngest = reloads < fewest_reloads ? m->n_old : youngest;
+            fewest_reloads = reloads < fewest_reloads ? reloads : fewest_reloads;
             m->old[m->n_old++] = (pid_t)pid;
             m->oldest = reloads >= most_reloads ? (pid_t)pid : m->oldest;
             most_reloads = reloads > most_reloads ? reloads : most_reloads;
         }
+    }
+    if (m->worker == 0 && m->failed != 0 && m->n_old != 0) {
+        restore_worker(m, youngest);
     }
 }
 
