@@ -213,10 +213,10 @@ def each_alert_fires_and_is_silent(running):
         missing = set(re.findall(r"\$labels\.(\w+)", rules[row.alert])) - set(row.labels)
         if missing:
             check(False, f"the texts of {row.alert} use labels that it does not have: {missing}")
-    guide = read(f"{processes.SOURCE}/docs/guide/monitoring.md")
-    documented = dict(re.findall(r"^\| `(Draft\w+)` \| (\w+) ", guide, re.M))
+    page = read(f"{processes.SOURCE}/docs/reference/findings.md")
+    documented = dict(re.findall(r"^\| `(Draft\w+)` \| (\w+) ", page, re.M))
     check(documented == {name: re.search(r"severity: (\w+)", rule)[1] for name, rule in rules.items()},
-          "and is in the guide, with its severity")
+          "and is in the reference, with its severity")
     check_rows(running, ROWS, "1m")
 
 
