@@ -1,4 +1,4 @@
-# docs/guide/containers.md explains these values.
+# docs/reference/containers.md explains these values.
 
 image:
   repository: "" # where you have pushed the image of ./dev image; required
