@@ -126,12 +126,12 @@ def readings_and_commands_share_a_root(running):
     got = [(e["subject"], e.get("datacontenttype")) for e in events(node, "readings")]
     check(got == [("z/plug", "text/csv"), ("z/plug", None)], f"only readings, with their type: {got}")
 
-    guide = Path(processes.SOURCE, "docs/guide/mqtt.md").read_text("utf-8")
-    families = re.findall(r"`\[(.*)\]` \| `\[(.*)\]`", guide.replace(", ", ","))
+    page = Path(processes.SOURCE, "docs/reference/mqtt.md").read_text("utf-8")
+    families = re.findall(r"`\[(.*)\]` \| `\[(.*)\]`", page.replace(", ", ","))
     subscribe, publish = map(",".join, zip(*families))
     before = node.output().count("overlap")
     restart(node, f"--catalyst.mqtt.subscribe={subscribe}", f"--catalyst.mqtt.publish={publish}")
-    check(len(families) == 6 and node.output().count("overlap") <= before, "the guide's rows can be combined")
+    check(len(families) == 6 and node.output().count("overlap") <= before, "the page's rows can be combined")
     for subscribe, publish, code in (("z/#", "z/+/#", 2), ("z/+/a", "+/+/+", 2), ("z", "z/#", 2),
                                      ("z/#", "z", 0), ("z/+/a", "z/b/+", 0), ("#", "cmd/#", 0)):
         done = run([*node.argv(), f"--catalyst.mqtt.subscribe={subscribe}",
