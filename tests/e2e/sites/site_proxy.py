@@ -42,7 +42,7 @@ def a_site_dials_through_a_proxy_or_else_directly(running):
     hosts.shell(f"mount -n --bind {folder}/hosts /etc/hosts")
     centre = Centre(running, [f"--catalyst.sites.address={CENTRE}"])
     centre.ask("sites", "class", "set", "shop", "--up", "readings")
-    recipe = Path(processes.SOURCE, "docs/guide/sites.md").read_text("utf-8").split("In HAProxy:\n\n")[1]
+    recipe = Path(processes.SOURCE, "docs/reference/sites.md").read_text("utf-8").split("In HAProxy:\n\n")[1]
     (folder / "config").write_text("global\nmaxconn 20\nfrontend shared\nbind 127.0.0.1:443\n"
                                    + recipe.split("\n\n")[0]
                                    + f"\nbackend sites\nserver one {CENTRE}:{centre.port}\n")
