@@ -264,8 +264,8 @@ def an_authority_of_ones_own(running):
 
 def a_cluster_made_by_hand_is_adopted(running):
     with machines("machine-adopted"):
-        guide = Path("/mnt/source/docs/guide/three-nodes.md").read_text(encoding="utf-8")
-        config = re.search(r"## By hand.*?```yaml\n(.*?)```", guide, re.S)[1]
+        page = Path("/mnt/source/docs/reference/machines.md").read_text(encoding="utf-8")
+        config = re.search(r"## By hand.*?```yaml\n(.*?)```", page, re.S)[1]
         shell(blocks("tls.md", "An authority")[0] + "umask 077; openssl rand -hex 32 >cluster-secret")
         unit = "[Service]\nType=notify\nExecStart=/opt/draft/bin/{0} --config /etc/draft/{0}.yaml\n"
         for host in NAMES:
