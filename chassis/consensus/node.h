@@ -26,6 +26,7 @@
 #include "consensus/integrity.h"
 #include "consensus/observer.h"
 #include "consensus/options.h"
+#include "consensus/space_plan.h"
 #include "consensus/version.h"
 #include "journal/raft_log.h"
 #include "journal/slots.h"
@@ -74,15 +75,6 @@ struct incarnation {
     uint64_t boot;    /* 0 = never seen */
     uint64_t start;   /* its last start number; 0 = it sent none */
     struct held held; /* as it reported and acknowledged */
-};
-
-/* How a node gets room back on its disk (space.c). Peers exchange these numbers. */
-enum reclaim {
-    RECLAIM_NONE,             /* it has room, or no garbage that would give it enough */
-    RECLAIM_RUNNING,          /* it writes a checkpoint, or its journal frees segments */
-    RECLAIM_NEEDS_ENTRY,      /* libraft shortens the log only for a checkpoint of a new index */
-    RECLAIM_NEEDS_COMPACTION, /* only a smaller store helps */
-    RECLAIM_TIGHT,            /* its disk is not low yet, and a smaller store would prevent that */
 };
 
 /* What a node says of itself (health.c). Zeros: it is well. */
@@ -277,6 +269,7 @@ struct chassis_consensus {
         uint64_t start;                  /* end of the log when the node started */
         uint64_t live_bytes, dead_bytes; /* on the disk at checked_ns */
         enum reclaim reclaim;
+        bool is_freeing;      /* as in struct disk_facts */
         uint64_t expected_ns; /* until then, garbage is expected to give room back */
         uint64_t waiting_ns;  /* since when commands wait for that room; 0 = none does */
         uint64_t held_ns;     /* until then, commands count as waiting for a follower's room */

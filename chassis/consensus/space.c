@@ -15,9 +15,7 @@ enum {
     FULL_PERCENT = 97,       /* from here on the store is reported as full */
     DELETE_PERCENT = 200,    /* deletions may overshoot so far: they are the only way out */
     ENOUGH_PERCENT = 85,     /* below this all commands are accepted again */
-    TIGHT_DIVISOR = 4, /* writes go on in this share of the store while a checkpoint is written */
     PAGE_BYTES = 4096,
-    DISK_MARGIN_BYTES = 32 << 20, /* for the pages that deletions and compaction copy */
 };
 
 /* The largest command must fit between the low and full limits, so deletions still work after
@@ -88,55 +86,17 @@ static void measure_store(struct chassis_consensus *n)
 
 /* --- the disk and its garbage --- */
 
-/* The checkpoint of replicated streams is too small to count. */
 uint64_t space_reserve(const struct chassis_consensus *n)
 {
-    uint64_t written = MIN(atomic_load(&n->checkpoint_written), n->space.used_bytes);
-    return n->o.reserve_bytes + (n->o.records == NULL ? n->space.used_bytes - written : 0);
-}
-
-static uint64_t log_span_bytes(const struct chassis_consensus *n)
-{
-    return chassis_journal_span_bytes(n->journal, n->log_stream);
-}
-
-/* The log of a store that grows would only move into the checkpoint. */
-bool space_gains_by_checkpoint(const struct chassis_consensus *n)
-{
-    if (n->o.records != NULL) {
-        return log_span_bytes(n) != 0;
-    }
-    uint64_t takes = n->space.used_bytes;
-    return log_span_bytes(n) + n->checkpoint_store_bytes > takes + takes / 16;
+    return space_plan_low_mark(&(struct disk_facts){.reserve = n->o.reserve_bytes,
+                                                    .live = n->space.used_bytes,
+                                                    .written = atomic_load(&n->checkpoint_written),
+                                                    .has_store = n->o.records == NULL});
 }
 
 uint64_t space_room(const struct chassis_consensus *n)
 {
     return n->space.free_bytes - MIN(n->space.free_bytes, space_reserve(n));
-}
-
-/* It leaves room for deletions, and for what the admitted commands will take in journal and store.
- * One that frees more than it takes may borrow a part of that. Replicated streams free their space
- * only after a checkpoint, and theirs is small. */
-uint64_t space_kept_free(const struct chassis_consensus *n)
-{
-    if (n->o.records != NULL) {
-        return 0;
-    }
-    bool rests = n->stalled != NULL && n->applied >= MIN(n->commit, n->durable);
-    uint64_t admitted = rests ? 0 : n->space.coming_bytes + n->space.later_bytes;
-    return n->o.reserve_bytes / 3 * (space_gains_by_checkpoint(n) ? 1 : 2) + 2 * admitted;
-}
-
-bool space_holds_entries(const struct chassis_consensus *n)
-{
-    return n->role != RAFT_LEADER && n->o.records == NULL && n->space.reclaim == RECLAIM_RUNNING &&
-           n->space.free_bytes < space_reserve(n) - n->o.reserve_bytes / 3 + n->space.log_bytes;
-}
-
-bool space_fits_checkpoint(const struct chassis_consensus *n)
-{
-    return n->space.free_bytes >= n->space.used_bytes + space_kept_free(n);
 }
 
 /* Whether a checkpoint that was replaced keeps its room until a follower has fetched it. */
@@ -150,32 +110,44 @@ static bool sends_old_checkpoint(const struct chassis_consensus *n)
     return false;
 }
 
-static enum reclaim find_reclaim(struct chassis_consensus *n)
+/* The facts of the last measurement, with the node's present state. */
+static struct disk_facts collect_facts(struct chassis_consensus *n)
 {
-    if (n->space.disk == CHASSIS_ROOM_ENOUGH) {
-        /* The store cannot shrink while a checkpoint reads it. */
-        bool tight = n->o.records == NULL && n->job == NULL &&
-                     space_room(n) < n->space.used_bytes / TIGHT_DIVISOR;
-        return tight ? RECLAIM_TIGHT : RECLAIM_NONE;
+    bool rests = n->stalled != NULL && n->applied >= MIN(n->commit, n->durable);
+    return (struct disk_facts){
+        .free = n->space.free_bytes,
+        .reserve = n->o.reserve_bytes,
+        .journal_reserve = chassis_journal_reserve_bytes(n->journal),
+        .live = n->space.used_bytes,
+        .log = chassis_journal_span_bytes(n->journal, n->log_stream),
+        .checkpoint = n->checkpoint_store_bytes,
+        .written = atomic_load(&n->checkpoint_written),
+        .admitted = rests ? 0 : n->space.coming_bytes + n->space.later_bytes,
+        .has_store = n->o.records == NULL,
+        .is_leader = n->role == RAFT_LEADER,
+        .is_stalled = n->stalled != NULL,
+        .is_checkpointing = n->job != NULL,
+        .is_pausing =
+            n->checkpoint_retry > n->checkpoint_index && node_now(n) < n->checkpoint_low_ns,
+        .is_freeing = n->space.is_freeing,
+        .has_new_index = n->applied > n->checkpoint_index,
+    };
+}
+
+struct disk_plan space_plan(struct chassis_consensus *n)
+{
+    struct disk_facts facts = collect_facts(n);
+    return space_plan_disk(&facts);
+}
+
+bool space_holds_entries(struct chassis_consensus *n)
+{
+    if (n->space.reclaim != RECLAIM_RUNNING) {
+        return false;
     }
-    chassis_journal_measure_space(n->journal); /* an idle journal has not noticed it */
-    bool frees = chassis_journal_reclaims_room(n->journal) || sends_old_checkpoint(n);
-    uint64_t most = log_span_bytes(n) + MAX(n->space.used_bytes, n->checkpoint_store_bytes);
-    if (!frees && n->space.free_bytes < n->o.reserve_bytes - MIN(most, n->o.reserve_bytes)) {
-        return RECLAIM_NONE; /* other files have taken the room */
-    }
-    bool failed = n->checkpoint_retry > n->checkpoint_index && node_now(n) < n->checkpoint_low_ns;
-    bool has_index = n->applied > n->checkpoint_index;
-    bool stuck = !has_index && n->stalled != NULL; /* no new entry passes those that wait */
-    if (n->job == NULL && !failed && !stuck && space_fits_checkpoint(n) &&
-        space_gains_by_checkpoint(n)) {
-        return has_index ? RECLAIM_RUNNING : RECLAIM_NEEDS_ENTRY;
-    }
-    if (n->job != NULL || frees) {
-        return RECLAIM_RUNNING;
-    }
-    /* A disk also counts as full while the journal is only busy. */
-    return n->o.records == NULL && space_room(n) == 0 ? RECLAIM_NEEDS_COMPACTION : RECLAIM_NONE;
+    struct disk_facts facts = collect_facts(n);
+    facts.free -= MIN(facts.free, n->space.log_bytes);
+    return space_plan_disk(&facts).holds_entries;
 }
 
 static void check_disk(struct chassis_consensus *n)
@@ -187,16 +159,16 @@ static void check_disk(struct chassis_consensus *n)
         free_bytes = UINT64_MAX;
     }
     n->space.free_bytes = free_bytes;
-    /* Deletions end a little above what the journal keeps for itself. */
-    uint64_t journal = MIN(chassis_journal_reserve_bytes(n->journal), n->o.reserve_bytes);
-    bool full = free_bytes < journal + MIN((n->o.reserve_bytes - journal) / 4, DISK_MARGIN_BYTES);
-    n->space.disk = full || n->stalled != NULL      ? CHASSIS_ROOM_FULL
-                    : free_bytes < space_reserve(n) ? CHASSIS_ROOM_LOW
-                                                    : CHASSIS_ROOM_ENOUGH;
+    n->space.disk = space_plan(n).room;
+    n->space.is_freeing = false;
+    if (n->space.disk != CHASSIS_ROOM_ENOUGH) {
+        chassis_journal_measure_space(n->journal); /* an idle journal has not noticed it */
+        n->space.is_freeing = chassis_journal_reclaims_room(n->journal) || sends_old_checkpoint(n);
+    }
     struct chassis_journal_usage is = chassis_journal_usage(n->journal);
     n->space.live_bytes = n->o.records != NULL ? is.live_bytes : n->space.used_bytes;
     n->space.dead_bytes = is.dead_bytes + (n->o.records != NULL ? 0 : is.live_bytes);
-    n->space.reclaim = find_reclaim(n);
+    n->space.reclaim = space_plan(n).next;
 }
 
 void chassis_consensus_set_compactor(struct chassis_consensus *n, bool (*compact)(void *data),

@@ -5,8 +5,7 @@
  * includes it. A command that might not fit waits for that measurement. It is refused only when the
  * store is known to be full.
  *
- * A disk of any size is low when it lacks the reserve and room for the next checkpoint. So the
- * checkpoint that frees the log still fits then. Garbage refuses no command: commands wait while a
+ * The disk follows its plan (space_plan.h). Garbage refuses no command: commands wait while a
  * checkpoint, the journal or the service's compaction makes room.
  *
  * Threads: the loop.
@@ -14,7 +13,7 @@
 #ifndef CHASSIS_CONSENSUS_SPACE_H
 #define CHASSIS_CONSENSUS_SPACE_H
 
-#include <chassis/consensus.h>
+#include "consensus/space_plan.h"
 
 enum { SPACE_WAIT_MS = 5000 }; /* the longest wait of a write for the room that garbage takes */
 
@@ -52,14 +51,10 @@ enum space_result {
 uint64_t space_reserve(const struct chassis_consensus *n);
 /* The free space above that. */
 uint64_t space_room(const struct chassis_consensus *n);
-/* The free space that a checkpoint must leave. */
-uint64_t space_kept_free(const struct chassis_consensus *n);
-bool space_fits_checkpoint(const struct chassis_consensus *n);
-/* Whether a checkpoint would take less than the log and the checkpoint that it replaces. */
-bool space_gains_by_checkpoint(const struct chassis_consensus *n);
-/* Whether a follower must keep new entries from its disk, because its checkpoint needs the room.
- * Without that checkpoint it could never free its log. */
-bool space_holds_entries(const struct chassis_consensus *n);
+/* The plan for the last measurement and the node's present state. */
+struct disk_plan space_plan(struct chassis_consensus *n);
+/* `holds_entries` of that plan, after the entries that were appended since the measurement. */
+bool space_holds_entries(struct chassis_consensus *n);
 /* Whether garbage is about to give room back to this node, or on the leader to the stores. */
 bool space_expects_room(struct chassis_consensus *n);
 bool space_is_compaction(const struct chassis_consensus *n, struct chassis_view command);

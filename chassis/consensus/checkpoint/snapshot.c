@@ -298,7 +298,7 @@ static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_
     memcpy(job->header.cluster_id, n->identity.cluster_id, sizeof n->identity.cluster_id);
     job->done = done;
     job->data = data;
-    job->kept_bytes = space_kept_free(n);
+    job->kept_bytes = space_plan(n).kept_free;
     job->store_bytes = n->space.used_bytes;
     job->for_room = n->space.disk != CHASSIS_ROOM_ENOUGH;
     job->header.written_bytes = &n->checkpoint_written;
@@ -307,18 +307,18 @@ static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_
     return 0;
 }
 
-static void requests_iterate(struct chassis_consensus *n);
-
 /* Writes a checkpoint on a low disk as soon as one fits. Only a checkpoint frees log space, and while
  * writes wait, no log limit would trigger one. */
 static void make_room(struct chassis_consensus *n)
 {
-    if (n->space.disk == CHASSIS_ROOM_ENOUGH || n->closing || !space_fits_checkpoint(n)) {
+    if (n->space.disk == CHASSIS_ROOM_ENOUGH || n->closing) {
         return;
     }
+    struct disk_plan plan = space_plan(n);
     bool first = n->checkpoint_low_ns == 0; /* the last run's checkpoint may be of any size */
     bool pauses = n->checkpoint_retry > n->checkpoint_index && node_now(n) < n->checkpoint_low_ns;
-    if ((first || space_gains_by_checkpoint(n)) && !pauses && snapshot_begin(n, NULL, NULL) == 0) {
+    if (plan.fits_checkpoint && (first || plan.gains_by_checkpoint) && !pauses &&
+        snapshot_begin(n, NULL, NULL) == 0) {
         n->checkpoint_low_ns = node_now(n);
     }
 }
@@ -400,25 +400,6 @@ static bool can_wait(const struct chassis_consensus *n)
            n->log_bytes < n->checkpoint_store_bytes && n->log_bytes < space_room(n);
 }
 
-void snapshot_iterate(struct chassis_consensus *n)
-{
-    requests_iterate(n);
-    make_room(n);
-    cover_streams(n);
-    resolve_doubt(n);
-    if (n->checkpoint_store_bytes == 0) { /* after a start */
-        n->checkpoint_store_bytes = n->space.used_bytes;
-    }
-    uint64_t entries = n->o.checkpoint_entries != 0 ? n->o.checkpoint_entries : DEFAULT_ENTRIES;
-    uint64_t since =
-        n->checkpoint_retry > n->checkpoint_index ? n->checkpoint_retry : n->checkpoint_index;
-    bool due = n->applied - since >= entries || n->log_bytes >= n->o.checkpoint_bytes;
-    if (!n->closing && n->job == NULL && n->applied > since &&
-        ((due && !can_wait(n)) || records_need_checkpoint(n))) {
-        (void)snapshot_begin(n, NULL, NULL);
-    }
-}
-
 static void request_end(struct checkpoint_request *r, int status)
 {
     chassis_list_remove(&r->link);
@@ -441,6 +422,25 @@ static void requests_iterate(struct chassis_consensus *n)
         if (rc != CHASSIS_BUSY) {
             request_end(r, rc);
         }
+    }
+}
+
+void snapshot_iterate(struct chassis_consensus *n)
+{
+    requests_iterate(n);
+    make_room(n);
+    cover_streams(n);
+    resolve_doubt(n);
+    if (n->checkpoint_store_bytes == 0) { /* after a start */
+        n->checkpoint_store_bytes = n->space.used_bytes;
+    }
+    uint64_t entries = n->o.checkpoint_entries != 0 ? n->o.checkpoint_entries : DEFAULT_ENTRIES;
+    uint64_t since =
+        n->checkpoint_retry > n->checkpoint_index ? n->checkpoint_retry : n->checkpoint_index;
+    bool due = n->applied - since >= entries || n->log_bytes >= n->o.checkpoint_bytes;
+    if (!n->closing && n->job == NULL && n->applied > since &&
+        ((due && !can_wait(n)) || records_need_checkpoint(n))) {
+        (void)snapshot_begin(n, NULL, NULL);
     }
 }
 

@@ -1,0 +1,61 @@
+/* Plans the room on a node's disk from plain facts. space.c collects the facts and acts on the plan.
+ *
+ * A disk of any size is low when it lacks the reserve and room for the next checkpoint. So the
+ * checkpoint that frees the log still fits then.
+ *
+ * Invariants: no function here has a side effect. Threads: any.
+ */
+#ifndef CHASSIS_CONSENSUS_SPACE_PLAN_H
+#define CHASSIS_CONSENSUS_SPACE_PLAN_H
+
+#include <chassis/consensus.h>
+
+/* Sizes are in bytes. */
+struct disk_facts {
+    uint64_t free, reserve;
+    uint64_t journal_reserve; /* the free space below which the journal refuses entries */
+    uint64_t live;            /* the used pages of the store */
+    uint64_t log;             /* the segments that a checkpoint would free */
+    uint64_t checkpoint;      /* what `live` was at the last checkpoint */
+    uint64_t written;         /* of the checkpoint in flight */
+    uint64_t admitted;        /* what the entries in flight will add to the store */
+    bool has_store;           /* false for replicated streams, whose store is too small to count */
+    bool is_leader;
+    bool is_stalled;       /* entries wait for the journal */
+    bool is_checkpointing; /* it writes or installs one */
+    bool is_pausing;       /* after a checkpoint that has failed */
+    bool is_freeing;       /* the journal or a transfer is about to remove files */
+    bool has_new_index;    /* it has applied an entry since the last checkpoint */
+};
+
+/* How a node gets room back on its disk. Peers exchange these numbers. */
+enum reclaim {
+    RECLAIM_NONE,             /* it has room, or no garbage that would give it enough */
+    RECLAIM_RUNNING,          /* it writes a checkpoint, or its journal frees segments */
+    RECLAIM_NEEDS_ENTRY,      /* libraft shortens the log only for a checkpoint of a new index */
+    RECLAIM_NEEDS_COMPACTION, /* only a smaller store helps */
+    RECLAIM_TIGHT,            /* its disk is not low yet, and a smaller store would prevent that */
+};
+
+struct disk_plan {
+    enum chassis_room room;
+    enum reclaim next;
+    uint64_t kept_free;   /* what a checkpoint must leave free */
+    bool fits_checkpoint; /* beside that */
+    /* A checkpoint would take less than the log and the checkpoint that it replaces. */
+    bool gains_by_checkpoint;
+    /* A follower keeps new entries from its disk, because its checkpoint needs the room. Without that
+     * checkpoint it could never free its log. */
+    bool holds_entries;
+};
+
+struct disk_plan space_plan_disk(const struct disk_facts *facts);
+
+/* The free space below which the disk is low. It depends on `reserve`, `live`, `written` and
+ * `has_store`. */
+static inline uint64_t space_plan_low_mark(const struct disk_facts *f)
+{
+    return f->reserve + (f->has_store && f->live > f->written ? f->live - f->written : 0);
+}
+
+#endif
