@@ -592,3 +592,8 @@ int chassis_checked_open(struct chassis_store *engine,
     *ret_store = &s->base;
     return 0;
 }
+
+struct chassis_store *chassis_checked_engine(struct chassis_store *store)
+{
+    return ((struct checked_store *)store)->engine;
+}

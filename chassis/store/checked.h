@@ -38,6 +38,9 @@ int chassis_checked_open(struct chassis_store *engine,
                          const struct chassis_checked_options *options,
                          struct chassis_store **ret_store, struct chassis_error *err);
 
+/* The engine that the store wraps. */
+struct chassis_store *chassis_checked_engine(struct chassis_store *store);
+
 /* For a write transaction that has rested: it verifies again the records that it has used last. */
 void chassis_checked_resume(struct chassis_txn *txn);
 

@@ -8,12 +8,14 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/fault.h"
 #include "os/disk.h"
 #include "store/lmdb_env.h"
 #include "store/lmdb_pages.h"
 #include "store/lmdb_writer.h"
+#include "store/shrink.h"
 #include "store/store.h"
 
 enum { READERS_KEPT = 32 };
@@ -479,6 +481,32 @@ static int lmdb_space(struct chassis_store *store, struct chassis_store_space *r
         ret_space->limit_bytes = info.me_mapsize;
     }
     return rc;
+}
+
+uint64_t chassis_store_file_bytes(struct chassis_store *engine)
+{
+    int fd;
+    struct stat st;
+    if (engine->ops->space != lmdb_space || mdb_env_get_fd(store_of(engine)->env.env, &fd) != 0 ||
+        fstat(fd, &st) != 0) {
+        return 0;
+    }
+    return (uint64_t)st.st_blocks * S_BLKSIZE;
+}
+
+int chassis_store_shrink(struct chassis_store *engine, unsigned holes_max)
+{
+    struct chassis_txn *txn;
+    if (engine->ops->space != lmdb_space) {
+        return 0;
+    }
+    int rc = lmdb_begin(engine, false, &txn, NULL);
+    if (rc < 0) {
+        return rc;
+    }
+    rc = chassis_lmdb_punch_free_pages(store_of(engine)->env.env, txn_of(txn)->txn, holes_max);
+    lmdb_abort(txn);
+    return rc == EAGAIN ? CHASSIS_BUSY : from_lmdb(rc);
 }
 
 static void lmdb_close(struct chassis_store *store)

@@ -1,10 +1,12 @@
-/* LMDB's kept cursors stay right while a deep tree splits and merges below them. */
+/* LMDB's kept cursors stay right while a deep tree splits and merges below them, and while its
+ * free pages become holes. */
 #include "tests/test.h"
 
 #include <chassis/plugin/repository.h>
 
 #include "base/bytes.h"
 #include "base/prng.h"
+#include "store/shrink.h"
 
 enum { KEYS = 4000, ROUNDS = 60, STEPS = 3000, VALUE_MAX = 5000 };
 
@@ -96,8 +98,61 @@ static void runs_of_changes_match_an_array(void **state)
     test_rmtree(directory);
 }
 
+static void check_all(struct chassis_txn *txn)
+{
+    for (uint32_t k = 0; k < KEYS; k++) {
+        check(txn, k);
+    }
+}
+
+static void shrink(struct chassis_store *store)
+{
+    int rc = CHASSIS_BUSY;
+    for (int runs = 0; rc == CHASSIS_BUSY && runs < KEYS; runs++) {
+        rc = chassis_store_shrink(store, 16);
+    }
+    assert_ok(rc);
+}
+
+static void holes_harm_no_record_and_no_reader(void **state)
+{
+    static const char *const tables[] = {"records"};
+    static size_t before[KEYS], after[KEYS];
+    char directory[256];
+    struct chassis_store *store;
+    struct chassis_txn *txn, *reader;
+    struct chassis_store_space space;
+    test_tmpdir(directory);
+    memset(lengths, 0, sizeof lengths);
+    struct chassis_repository_options options = {
+        .path = directory, .size_max_bytes = 1 << 26, .tables = tables, .n_tables = 1};
+    for (uint32_t round = 0; round < 12; round++) {
+        assert_ok(chassis_repository_lmdb.open(&options, &store, NULL));
+        assert_ok(chassis_store_begin(store, false, &reader, NULL));
+        memcpy(before, lengths, sizeof lengths);
+        assert_ok(chassis_store_begin(store, true, &txn, NULL));
+        change(txn, round % 4 < 2 ? 0 : 10);
+        assert_ok(chassis_txn_commit(txn, NULL));
+        shrink(store);
+        memcpy(after, lengths, sizeof lengths);
+        memcpy(lengths, before, sizeof lengths);
+        check_all(reader);
+        chassis_txn_abort(reader);
+        memcpy(lengths, after, sizeof lengths);
+        shrink(store);
+        assert_ok(store->ops->space(store, &space));
+        assert_in_range(chassis_store_file_bytes(store), 1, space.used_bytes + (64 << 10));
+        assert_ok(chassis_store_begin(store, false, &txn, NULL));
+        check_all(txn);
+        chassis_txn_abort(txn);
+        chassis_store_close(store);
+    }
+    test_rmtree(directory);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(runs_of_changes_match_an_array)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(runs_of_changes_match_an_array),
+                                       cmocka_unit_test(holes_harm_no_record_and_no_reader)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
