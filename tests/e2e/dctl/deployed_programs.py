@@ -485,7 +485,20 @@ def a_byte_order_mark_in_a_secret_is_reported(running):
         check(done.code == 0 and ("byte-order mark" in done.err) == marked, f"{value}: {done.err}")
 
 
+def a_database_without_a_dump_is_named(running):
+    web = Web(running)
+    check("backups will lack" not in web.release(), "a program without a database gets no warning")
+    stored = dctl(None, "machine", "store-secret", "web", "url", stdin="postgres://shop:hush@db/shop")
+    check(stored.code == 0, f"only a secret names the server {stored.err}")
+    said = web.release(secrets=["url"])
+    check("lack the PostgreSQL database of web: set backup.dump" in said and "hush" not in said, said)
+    dumped = web.release(secrets=["url"], backup={"dump": "echo rows", "load": "cat"})
+    check("backups will lack" not in dumped, "a dump ends the warning")
+    check("backups will lack" in web.release(secrets=["url"]), "and the last release's dump does not count")
+
+
 main(an_emptied_directory_stops_a_boot, a_byte_order_mark_in_a_secret_is_reported,
+     a_database_without_a_dump_is_named,
      files_have_one_writer, a_first_file_ends_the_overlap, a_reinstalled_machine_starts_nothing_empty,
      the_new_release_migrates_first, a_file_that_returns_is_newer, a_worker_gets_its_drain,
      routes_follow_the_project, the_project_guards_its_route, ports_close_at_a_deployment,

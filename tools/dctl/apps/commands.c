@@ -14,6 +14,7 @@
 #include "data.h"
 #include "internal.h"
 #include "restored.h"
+#include "servers.h"
 
 enum step { ALL, INSPECT, PREPARE, MIGRATE, START, CANARY, SWITCH, UNDO, REMOVE, VERIFY };
 static const char *const steps[] = {"all",    "inspect", "prepare", "migrate", "start", "canary",
@@ -54,6 +55,19 @@ static int print_result(struct dctl *d, deploy_state *state, struct chassis_erro
     return r->outcome == DEPLOY_OUTCOME(FAILED) ? DCTL_FAILED : DCTL_OK;
 }
 
+static void report_servers(struct dctl *d, deploy_report *report)
+{
+    const deploy_instance *prepared = report->state->prepared;
+    if (prepared == NULL || prepared->deployment->no_backup) {
+        return;
+    }
+    struct host_words names = app_find_servers_without_dump(d, prepared);
+    for (size_t i = 0; i < names.n; i++) {
+        deploy_add_line(d, &report->servers_without_dump, &report->n_servers_without_dump,
+                        names.items[i]);
+    }
+}
+
 /* What a failed preparation has unpacked would only fill the disk. */
 static int run_quiet_step(struct dctl *d, enum step step, const deploy_deployment *p,
                           struct chassis_error *err)
@@ -72,8 +86,11 @@ static int run_quiet_step(struct dctl *d, enum step step, const deploy_deploymen
                     step == PREPARE ? "prepared" : "its trial will migrate");
         return DCTL_OK;
     }
-    rc = app_state_read(d, p->service, &report->state, err);
-    return rc != 0 ? rc : print_report(d, report, err);
+    CHASSIS_TRY(app_state_read(d, p->service, &report->state, err));
+    if (step == PREPARE) {
+        report_servers(d, report);
+    }
+    return print_report(d, report, err);
 }
 
 static int run_step(struct dctl *d, enum step step, const deploy_deployment *p,

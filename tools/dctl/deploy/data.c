@@ -205,6 +205,16 @@ void deploy_warn_of_two_writers(struct deploy_rollout *r)
     }
 }
 
+void deploy_warn_of_missing_dumps(const struct deploy_rollout *r, const deploy_report *report)
+{
+    for (size_t i = 0; i < report->n_servers_without_dump; i++) {
+        deploy_say(r->run,
+                   "warning     backups will lack the %.20s database of %s: set backup.dump and "
+                   "backup.load, unless its server has a backup of its own",
+                   report->servers_without_dump[i], r->deployment->service);
+    }
+}
+
 /* NULL if it has none. A program that is not on the chassis is known by what it has written. */
 static const char *kind_of_data(const struct deploy_rollout *r, const deploy_instance *prepared)
 {

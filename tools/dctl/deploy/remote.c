@@ -214,6 +214,8 @@ int deploy_step(struct deploy_rollout *r, struct deploy_target *t, const char *s
     if (rc == 0) {
         t->report->state = report->state;
         t->report->firewall_refusal = report->firewall_refusal;
+        t->report->servers_without_dump = report->servers_without_dump;
+        t->report->n_servers_without_dump = report->n_servers_without_dump;
     }
     return rc;
 }

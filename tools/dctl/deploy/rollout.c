@@ -218,6 +218,9 @@ static int prepare(struct deploy_rollout *r, uint64_t *sent, struct chassis_erro
             (first && deploy_check_data(r, t->report->state->prepared, err) != 0)) {
             return note_refusal(r, t, err);
         }
+        if (first) {
+            deploy_warn_of_missing_dumps(r, t->report);
+        }
         first = false;
     }
     return 0;

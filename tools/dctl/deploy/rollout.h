@@ -142,6 +142,8 @@ int deploy_check_data(struct deploy_rollout *r, const deploy_instance *prepared,
                       struct chassis_error *err);
 /* Warns once if two instances of a program share files, and `overlap` is not set. */
 void deploy_warn_of_two_writers(struct deploy_rollout *r);
+/* Warns of each database that backups will lack, by a machine's report of the step `prepare`. */
+void deploy_warn_of_missing_dumps(const struct deploy_rollout *r, const deploy_report *report);
 /* Sets the record's `data_machines`, before the machines change and when all have. */
 void deploy_note_data(struct deploy_rollout *r, bool done);
 /* The number of machines that report a committed instance of the service. */
