@@ -1,8 +1,8 @@
 # What knows neither protobuf nor calls. Tests and the simulation link these very objects.
 add_library(draft_blueprint_core STATIC
     machine.c offset.c schema.c
-    key_value/controller.c key_value/history.c key_value/lease.c key_value/model.c key_value/read.c
-    key_value/rules.c key_value/watch.c
+    key_value/controller.c key_value/history.c key_value/lease.c key_value/model.c key_value/prefix.c
+    key_value/read.c key_value/rules.c key_value/watch.c
     access/advice.c access/controller.c access/model.c access/platform.c
     history/changes.c history/controller.c history/model.c
     service_discovery/controller.c service_discovery/expiry.c service_discovery/silent.c

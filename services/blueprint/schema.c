@@ -1,6 +1,7 @@
 #include "schema.h"
 
 #include "key_value/model.h"
+#include "key_value/rules.h"
 #include "service_discovery/model.h"
 #include "access/model.h"
 
@@ -21,7 +22,7 @@ const struct replica_table bp_keys = {BP_TABLE_KEYS, "keys", .layout = &bp_sd_ke
 
 const struct replica_schema bp_schema = {
     .name = "blueprint",
-    .version = BP_VERSION_EXPOSE,
+    .version = BP_VERSION_DELETE_PREFIX,
     .checks_first = true,
     .tables = {&bp_kinds, &bp_revs, &bp_index, &bp_meta, &bp_leases, &bp_processes, &bp_transitions,
                &bp_nonces, &bp_keys},

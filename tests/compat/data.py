@@ -115,6 +115,8 @@ def store_some_of_everything(services):
         do("blueprint", "kv set", key, value)
     do("blueprint", "cluster backup", f"{services['blueprint'].directory}/backup")  # a checkpoint
     do("blueprint", "kv del gone")
+    do("blueprint", "kv set prefix/a x")
+    do("blueprint", "kv del --prefix prefix/ --yes")
     do("fuse", "routes add api --prefix /api/ --service shop")
     do("fuse", "routes add api --prefix /api/ --service shop=90 --service shop-next=10")
     do("catalyst", "streams create orders --take type=order.>")

@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
 """add_field.py SOURCE OUT: a copy of Blueprint whose key-value records have a content type.
 
-The field came with version 4. A client sets SetRequest.content_type and reads Meta.content_type."""
+The field came with version 5. A client sets SetRequest.content_type and reads Meta.content_type."""
 import pathlib
 import re
 import sys
 
 PROTO = "proto/core/registry/key_value/v1/key_value.proto"
 KV = "services/blueprint/key_value"
-FIELD = " FIELD(content_type, TEXT, 4, 256)"
+FIELD = " FIELD(content_type, TEXT, 5, 256)"
 # For each file: a pattern that matches once, and what is inserted behind it.
 EDITS = {
     PROTO: [(r"message Meta \{[^}]*", "  string content_type = 1000;\n"),

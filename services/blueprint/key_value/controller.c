@@ -1,6 +1,7 @@
 #include "controller.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <inttypes.h>
 
@@ -18,10 +19,11 @@ enum {
     STEPS_MAX = 16,        /* that one command takes, if its revisions are small */
     STEPS_BYTES = 8 << 20, /* of history in such a command */
     LEADER_TICK_MS = 1000,
-    STALL_MS = 5000,      /* between two ticks */
-    RETAIN_MAX = 1000000, /* revisions that compaction waits for the publisher */
-    KEEP_LOW = 1000,      /* revisions kept at first while room is short */
-    LOOK_MS = 100,        /* wait to see how much a compaction freed */
+    STALL_MS = 5000,               /* between two ticks */
+    RETAIN_MAX = 1000000,          /* revisions that compaction waits for the publisher */
+    KEEP_LOW = 1000,               /* revisions kept at first while room is short */
+    VERSION_DISK_BYTES = 32 << 10, /* free space for each version that a compaction visits */
+    LOOK_MS = 100,                 /* wait to see how much a compaction freed */
 };
 
 CONFIG_TABLE(bp_kv_config, bp_kv_options, BP_KV_KEYS);
@@ -226,6 +228,7 @@ struct compaction {
     bool in_doubt; /* then nothing counts as old */
     uint64_t retain;
     uint64_t used_bytes, limit_bytes; /* of the store */
+    uint64_t versions_max;            /* 0 = the disk has room for a copy of all pages */
     enum chassis_compaction need;
     uint64_t target;
     uint64_t pause_ms; /* before the next compaction */
@@ -289,26 +292,50 @@ static int plan_steps(struct chassis_txn *txn, struct compaction *c, uint64_t re
     return r == CHASSIS_NOT_FOUND ? 0 : r;
 }
 
-static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_error *err)
+static int plan_target(struct chassis_txn *txn, struct compaction *c, uint64_t revision,
+                       uint64_t floor, struct chassis_error *err)
 {
-    struct compaction *c = data;
-    uint64_t revision, floor;
-    int r = bp_kv_revisions(txn, &revision, &floor, err);
-    if (r == 0 && c->need != CHASSIS_COMPACTION_USUAL) {
+    if (c->need != CHASSIS_COMPACTION_USUAL) {
         plan_for_space(c, revision, floor);
     }
-    if (r != 0 || c->target != 0 || c->in_doubt) {
-        return r;
+    if (c->target != 0 || c->in_doubt) {
+        return 0;
     }
     /* Step by step, so that it ends where single steps would. */
     for (uint64_t steps = 1, most = steps_at_once(c, revision - floor); steps <= most; steps++) {
         uint64_t before = c->target;
-        r = plan_steps(txn, c, revision, floor, steps, err);
-        if (r != 0 || c->target == before) {
+        CHASSIS_TRY(plan_steps(txn, c, revision, floor, steps, err));
+        if (c->target == before) {
             break;
         }
     }
-    return r;
+    return 0;
+}
+
+/* Lowers the target to the revision that has the last of `versions_max` versions. Each version may
+ * make the store copy a page, and a revision may have many versions. */
+static int limit_versions(struct chassis_txn *txn, struct compaction *c, uint64_t floor,
+                          struct chassis_error *err)
+{
+    struct replica_scan s =
+        replica_scan_begin_at(txn, &bp_revs, (struct replica_position){floor + 1, 0});
+    for (uint64_t n = 1; s.more && replica_position_of(s.key).revision < c->target; n++) {
+        if (n == c->versions_max) {
+            c->target = replica_position_of(s.key).revision;
+            c->pause_ms = 1;
+        }
+        replica_scan_next(&s);
+    }
+    return replica_scan_end(&s, 0, err);
+}
+
+static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct compaction *c = data;
+    uint64_t revision, floor;
+    CHASSIS_TRY(bp_kv_revisions(txn, &revision, &floor, err));
+    CHASSIS_TRY(plan_target(txn, c, revision, floor, err));
+    return c->target != 0 && c->versions_max != 0 ? limit_versions(txn, c, floor, err) : 0;
 }
 
 /* After a failure, either another node leads or the next tick retries. */
@@ -387,6 +414,11 @@ static void compact(struct bp_kv *kv, enum chassis_compaction need)
                            .retain = kv->replica->retain,
                            .need = need,
                            .pause_ms = 1};
+    if (status.disk_room != CHASSIS_ROOM_ENOUGH &&
+        status.disk_free_bytes < status.store_used_bytes) {
+        c.versions_max =
+            MIN(status.disk_free_bytes / VERSION_DISK_BYTES + 1, STEPS_MAX * COMPACT_STEP);
+    }
     struct chassis_error err = {0};
     if (replica_store_read(kv->options.consensus, plan_compaction, &c, &err) != 0) {
         chassis_log_warn(kv->log, "cannot plan a compaction", chassis_f_err(&err));

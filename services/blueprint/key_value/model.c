@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/view.h"
+#include "prefix.h"
 #include "rules.h"
 
 static void kind_key(struct replica_key *key, struct chassis_view kind)
@@ -410,6 +411,11 @@ static enum chassis_frees checked_txn_frees(const void *command)
     return txn_frees(&((const struct bp_kv_checked_txn *)command)->txn);
 }
 
+static enum chassis_frees delete_prefix_frees(const void *command)
+{
+    return CHASSIS_FREES_LATER;
+}
+
 static enum chassis_frees compact_frees(const void *command)
 {
     return CHASSIS_FREES_NOW;
@@ -423,5 +429,7 @@ const struct replica_command bp_kv_commands[] = {
      .frees = checked_write_frees, .quick = true},
     {&bp_kv_checked_txn_layout, apply_checked_txn, &bp_kv_txn_result_layout,
      .frees = checked_txn_frees},
+    {&bp_kv_delete_prefix_layout, bp_kv_apply_delete_prefix, &bp_kv_batch_layout,
+     .frees = delete_prefix_frees},
     {0},
 };

@@ -2,6 +2,7 @@
 
 #include "base/utf8.h"
 #include "convert.h"
+#include "prefix.h"
 #include "../machine.h"
 #include "rpc/access/guard.h"
 
@@ -340,6 +341,78 @@ static void rpc_txn(struct chassis_call *call, const KV(TxnRequest) * req)
     }
 }
 
+/* --- prefixes --- */
+
+static void reply_batch(struct chassis_call *call, const void *result)
+{
+    const struct bp_kv_batch *batch = result;
+    KV(DeletePrefixResponse) res = KV_INIT(DELETE_PREFIX_RESPONSE);
+    res.records = batch->records;
+    res.last_key = chassis_arena_text(chassis_call_answer_arena(call), batch->last_key);
+    key_value_delete_prefix_reply(call, &res);
+}
+
+static int run_count(struct chassis_call *call, struct chassis_txn *txn, struct chassis_error *err)
+{
+    const struct bp_kv_delete_prefix *c = chassis_call_state(call);
+    struct bp_kv_batch batch;
+    CHASSIS_TRY(bp_kv_check_read(call, txn, c->kind, c->prefix, true, err));
+    CHASSIS_TRY(bp_kv_count_prefix(txn, c, chassis_call_answer_arena(call), &batch, err));
+    reply_batch(call, &batch);
+    return 0;
+}
+
+/* A count is refused like the deletion, so that nobody is asked to confirm in vain. */
+static int check_delete_prefix(struct chassis_call *call, const struct bp_kv_delete_prefix *c,
+                               struct chassis_error *err)
+{
+    const struct bp_kv_op any = {BP_KV_OP_DELETE, .kind = c->kind, .key = chassis_view_str("*")};
+    const struct access_need write = bp_kv_prefix_need(c, true), read = bp_kv_prefix_need(c, false);
+    CHASSIS_TRY(bp_kv_check_op(&any, err));
+    CHASSIS_TRY(bp_kv_check_prefix(c->prefix, err));
+    if (c->after.len != 0) {
+        CHASSIS_TRY(bp_kv_check_key(c->after, err));
+    }
+    CHASSIS_TRY(check_operator(call, &(struct record_list){&any, 1}, err));
+    CHASSIS_TRY(access_check(call, &write, err));
+    CHASSIS_TRY(access_check(call, &read, err));
+    const struct replica *replica = chassis_call_data(call);
+    if (chassis_consensus_version(replica->consensus) < BP_VERSION_DELETE_PREFIX) {
+        return chassis_error_set(
+            err, CHASSIS_FAILED_PRECONDITION,
+            "to delete a prefix, the cluster needs version %d: upgrade all its "
+            "nodes first, or delete single records",
+            BP_VERSION_DELETE_PREFIX);
+    }
+    return 0;
+}
+
+static void rpc_delete_prefix(struct chassis_call *call, const KV(DeletePrefixRequest) * req)
+{
+    struct bp_kv_delete_prefix *c = chassis_call_state(call);
+    struct chassis_error err = {0};
+    *c = (struct bp_kv_delete_prefix){.kind = bp_kv_kind_of(req->kind),
+                                      .prefix = chassis_view_str(req->key_prefix),
+                                      .after = chassis_view_str(req->after_key),
+                                      .actor = bp_kv_actor(call)};
+    c->has_caller = bp_kv_caller(call, &c->caller);
+    if (check_delete_prefix(call, c, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    if (req->count_only) {
+        replica_read(call, false, run_count);
+        return;
+    }
+    /* The result has a key, so another caller's request id must not lead to it. */
+    const char *scope = NULL;
+    if (c->has_caller) {
+        const struct access_caller caller = access_caller_of(call);
+        scope = (const char *)access_name_of(&caller, ACCESS_READ_RECORDS).data;
+    }
+    replica_write_scoped(call, scope, &bp_kv_delete_prefix_layout, c, reply_batch);
+}
+
 /* --- reads --- */
 
 static int run_get(struct chassis_call *call, struct chassis_txn *txn, struct chassis_error *err)
@@ -412,6 +485,7 @@ static const struct key_value_handlers handlers = {
     .watch = rpc_watch,
     .txn = rpc_txn,
     .query = bp_kv_rpc_query,
+    .delete_prefix = rpc_delete_prefix,
 };
 
 /* Nothing here blocks: writes go to consensus, and reads take a few microseconds. List and Query
@@ -423,6 +497,10 @@ static const struct chassis_method_options options[] = {
      .is_public = true,
      .runs_on = CHASSIS_ON_QUEUE,
      .state_bytes = sizeof(struct bp_kv_txn)},
+    {.method = "DeletePrefix",
+     .is_public = true,
+     .runs_on = CHASSIS_ON_QUEUE,
+     .state_bytes = sizeof(struct bp_kv_delete_prefix)},
     {.method = "Get", .is_public = true, .runs_on = CHASSIS_ON_QUEUE, .idempotent = true},
     {.method = "Watch", .is_public = true, .runs_on = CHASSIS_ON_LOOP, .idempotent = true},
     {.method = "List",

@@ -19,6 +19,7 @@
 
 /* From this cluster version on there can be rules. */
 enum { BP_VERSION_ACCESS = 2, BP_VERSION_EXPOSE = 3, BP_CALLER_NAMES_MAX = 260 };
+enum { BP_VERSION_DELETE_PREFIX = 4 };
 
 #define BP_CALLER_NAME_FIELDS(FIELD, RECORD, LIST, LOCAL) FIELD(name, BYTES, 2, ACCESS_TEXT_MAX)
 RECORD_DEFINE(bp_caller_name, 0, "name of a caller", BP_CALLER_NAME_FIELDS);

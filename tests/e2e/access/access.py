@@ -87,6 +87,7 @@ SAMPLES = {
     f"{KV}/Set": record("hidden", "x"), f"{KV}/Get": record("hidden"), f"{KV}/Delete": record("hidden"),
     f"{KV}/List": listing(""), f"{KV}/Watch": watch(""), f"{KV}/Query": query(),
     f"{KV}/Txn": txn_get("hidden"),
+    f"{KV}/DeletePrefix": kv_pb.DeletePrefixRequest(kind={"type_url": VALUE}).SerializeToString(),
     f"{HISTORY}/Versions": versions("hidden"),
     f"{SD}/Initialize": {"name": "hidden", "nonce": "0123456789abcdef"},
     f"{SD}/Watch": {"filter": {"name": "hidden"}},

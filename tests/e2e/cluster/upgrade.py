@@ -160,7 +160,7 @@ def to_this_build(cluster, writers):
     uses(a, b="tcp", c="grpc")
     replace(cluster, c, "blueprint", writers)
     all_use("tcp", cluster.nodes)
-    wait_for("level 4", lambda: versions(cluster) == {(3, 4)}, every=0.1)
+    wait_for("level 4", lambda: versions(cluster) == {(4, 4)}, every=0.1)
 
 
 def to_the_next_build(cluster, writers):
@@ -173,12 +173,12 @@ def to_the_next_build(cluster, writers):
         for leader in (c, node):
             lead(cluster, leader, writers)
             code, answer = call(node, "Set", contentType="text/plain")
-            check(code != 200 and "cluster version 4" in str(answer), f"too early: {answer}")
-    wait_for("the version that one old node holds", lambda: versions(cluster) == {(3, 4)}, every=0.1)
+            check(code != 200 and "cluster version 5" in str(answer), f"too early: {answer}")
+    wait_for("the version that one old node holds", lambda: versions(cluster) == {(4, 4)}, every=0.1)
     replace(cluster, c, "blueprint_next", writers)
-    wait_for("version 4", lambda: versions(cluster) == {(4, 4)}, every=0.1)
-    check(b"chassis_consensus_cluster_version 4" in processes.http(
-        f"http://127.0.0.1:{a.ports['admin']}/metrics")[2], "status and metrics show version 4")
+    wait_for("version 5", lambda: versions(cluster) == {(5, 4)}, every=0.1)
+    check(b"chassis_consensus_cluster_version 5" in processes.http(
+        f"http://127.0.0.1:{a.ports['admin']}/metrics")[2], "status and metrics show version 5")
     check(call(a, "Set", contentType="text/plain")[0] == 200, "now the field is taken")
 
 
@@ -221,7 +221,7 @@ def a_cluster_under_load_is_upgraded_twice(running):
     does_not_start(last, old, "this program knows up to")
     does_not_start(last, "blueprint", "is too old")
     is_not_admitted(cluster, last, old, first_data, "version 1 (level 0)")
-    is_not_admitted(cluster, last, "blueprint", second_data, "version 3 (level 4)")
+    is_not_admitted(cluster, last, "blueprint", second_data, "version 4 (level 4)")
     last.program = "blueprint_next"
     last.start()
     more_writes(writers)

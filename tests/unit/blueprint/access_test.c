@@ -3,6 +3,7 @@
 
 #include "base/wire.h"
 #include "blueprint/access/advice.h"
+#include "blueprint/key_value/prefix.h"
 #include "blueprint/service_discovery/records.h"
 
 static struct chassis_store *store;
@@ -31,11 +32,13 @@ static int apply(const struct record_layout *layout, const void *command)
 {
     struct chassis_buf *encoded = test_buf();
     struct chassis_txn *txn;
-    assert_null(record_encode(layout, BP_VERSION_ACCESS, command, encoded));
+    uint32_t version =
+        layout->id == bp_kv_delete_prefix_layout.id ? BP_VERSION_DELETE_PREFIX : BP_VERSION_ACCESS;
+    assert_null(record_encode(layout, version, command, encoded));
     assert_ok(chassis_store_begin(store, true, &txn, NULL));
     chassis_buf_clear(&result);
     const struct chassis_entry entry = {
-        .time_ns = 1000, .command = chassis_buf_view(encoded), .version = BP_VERSION_ACCESS};
+        .time_ns = 1000, .command = chassis_buf_view(encoded), .version = version};
     int r = replica_apply(&schema, txn, &entry, &result);
     assert_ok(chassis_txn_commit(txn, NULL));
     return r;
@@ -140,6 +143,20 @@ static void a_transaction_needs_all_that_it_may_touch(void **state)
         grant(true, needs[i].right, needs[i].key);
     }
     assert_ok(apply(&bp_kv_checked_txn_layout, &txn));
+}
+
+static void the_deletion_of_a_prefix_needs_both_rights_on_all_of_it(void **state)
+{
+    struct bp_kv_delete_prefix c = {V(KIND), V("shop/"), .has_caller = true, .caller = ann};
+    set_mode(ACCESS_ON);
+    grant(true, ACCESS_WRITE_RECORDS, "shop/a");
+    assert_int_equal(apply(&bp_kv_delete_prefix_layout, &c), CHASSIS_PERMISSION_DENIED);
+    grant(true, ACCESS_WRITE_RECORDS, "shop/*");
+    assert_int_equal(apply(&bp_kv_delete_prefix_layout, &c), CHASSIS_PERMISSION_DENIED);
+    grant(true, ACCESS_READ_RECORDS, "shop/*");
+    assert_ok(apply(&bp_kv_delete_prefix_layout, &c));
+    c.has_caller = false;
+    assert_int_equal(apply(&bp_kv_delete_prefix_layout, &c), CHASSIS_UNAVAILABLE);
 }
 
 static void no_rules_can_be_made_while_an_older_node_is_a_member(void **state)
@@ -297,6 +314,7 @@ int main(void)
         CASE(a_node_that_is_behind_gets_no_unchecked_command_through),
         CASE(a_store_from_a_checkpoint_brings_its_rules),
         CASE(a_transaction_needs_all_that_it_may_touch),
+        CASE(the_deletion_of_a_prefix_needs_both_rights_on_all_of_it),
         CASE(no_rules_can_be_made_while_an_older_node_is_a_member),
         CASE(the_right_expose_is_unknown_beside_an_older_node),
         CASE(denials_are_bounded_and_go_when_they_are_allowed),

@@ -2,6 +2,7 @@
  * of the format that forgets to raise the version fails here. With GOLDEN_WRITE set in the
  * environment missing files are written (never replaced). */
 #include "blueprint/access/model.h"
+#include "blueprint/key_value/prefix.h"
 #include "blueprint/key_value/records.h"
 #include "blueprint/service_discovery/records.h"
 #include "base/utf8.h"
@@ -105,6 +106,9 @@ static const struct bp_kv_checked_write checked_write = {
     {true, {callers, 2}}, {T("actor"), {.kind = T("kind"), .key = T("key")}}};
 static const struct bp_kv_checked_txn checked_txn = {
     {false, {callers, 1}}, {T("actor"), {compares, 1}, {ops, 2}, {ops + 1, 1}}};
+static const struct bp_kv_delete_prefix delete_prefix = {
+    T("kind"), T("prefix"), T("after"), T("actor"), true, {false, {callers, 1}}};
+static const struct bp_kv_batch batch = {128, T("key")};
 static const struct bp_sd_checked_register checked_register = {
     {false, {callers, 1}}, {T("actor"), T("pid"), T("echo"), T("nonce"), true}};
 static const struct bp_access_change access_change = {T("actor"), T("add"), T("remove"), true};
@@ -144,6 +148,8 @@ static const struct {
     {"sd-last-seen", &bp_sd_last_seen_layout, &last_seen},
     {"kv-checked-write", &bp_kv_checked_write_layout, &checked_write},
     {"kv-checked-txn", &bp_kv_checked_txn_layout, &checked_txn},
+    {"kv-delete-prefix", &bp_kv_delete_prefix_layout, &delete_prefix},
+    {"kv-batch", &bp_kv_batch_layout, &batch},
     {"sd-checked-register", &bp_sd_checked_register_layout, &checked_register},
     {"access-change", &bp_access_change_layout, &access_change},
     {"access-denials", &bp_access_denials_layout, &access_denials},

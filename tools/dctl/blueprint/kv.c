@@ -175,6 +175,9 @@ static int cmd_del(struct dctl *d, int argc, char **argv, struct chassis_error *
 {
     delete_request req = CORE__REGISTRY__KEY_VALUE__V1__DELETE_REQUEST__INIT;
     delete_response *res;
+    if (dctl_flag(d, "prefix")) {
+        return dctl_kv_delete_prefix(d, argv[0], err);
+    }
     req.key = argv[0];
     if (dctl_flag(d, "expect")) {
         req._expected_revision_case =
@@ -274,7 +277,13 @@ static const struct dctl_option kv_get_options[] = {
     {"raw", 0, DCTL_FLAG, NULL, "Exactly what was stored, byte for byte.", NULL, false},
     {0},
 };
-static const struct dctl_option kv_del_options[] = {DCTL_TYPE_OPTIONS, EXPECT, {0}};
+static const struct dctl_option kv_del_options[] = {
+    DCTL_TYPE_OPTIONS,
+    EXPECT,
+    {"prefix", 0, DCTL_FLAG, NULL, "Delete all records of the type whose keys begin with KEY.", NULL, false},
+    {"yes", 0, DCTL_FLAG, NULL, "With --prefix: do not ask.", NULL, false},
+    {0},
+};
 static const struct dctl_option kv_cas_options[] = {DCTL_TYPE_OPTIONS, LEASE, {0}};
 static const struct dctl_option kv_list_options[] = {
     DCTL_TYPE_OPTIONS,
@@ -295,7 +304,11 @@ const struct dctl_command dctl_kv_commands[] = {
     {"kv get", "KEY", "Print a value.",
      "A plain text value is printed alone; a message as JSON. -o json adds revision and time.",
      1, 1, kv_get_options, cmd_get},
-    {"kv del", "KEY", "Delete a record.", NULL, 1, 1, kv_del_options, cmd_del},
+    {"kv del", "KEY", "Delete a record, or all with a prefix.",
+     "dctl kv del --prefix sessions/\n"
+     "With --prefix it counts the records and asks. It deletes them in batches, also on a full disk.\n"
+     "After an interruption, run it again. Records that are written meanwhile may be deleted too.",
+     1, 1, kv_del_options, cmd_del},
     {"kv list", "[PREFIX]", "List the records of one type.", NULL, 0, 1, kv_list_options,
      cmd_list},
     {0},

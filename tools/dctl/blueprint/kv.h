@@ -20,6 +20,8 @@ void dctl_kv_add_meta(struct dctl *d, struct dctl_node *record, const kv_meta *m
     {"stale", 0, DCTL_FLAG, NULL, "Answer from the node asked, which may lag behind.", NULL, \
      false}
 /* clang-format on */
+/* Runs kv del --prefix. */
+int dctl_kv_delete_prefix(struct dctl *d, char *prefix, struct chassis_error *err);
 /* Warns if the record is meant for sites, and none would get it. It may replace d->client. */
 void dctl_kv_check_site_record(struct dctl *d, const char *key, const char *kind);
 
