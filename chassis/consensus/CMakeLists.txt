@@ -3,8 +3,8 @@ chassis_module(NAME consensus LAYER 4
         apply.c apply_run.c checksum.c clocks.c close.c compare.c compare_rules.c core.c dedupe.c
         envelope.c failover.c health.c
         identity.c iteration.c log.c node.c open.c proposal.c propose.c query.c read.c records.c results.c
-        scrub.c small_file.c space.c space_plan.c start.c status.c store_state.c stores.c upgrade.c
-        version.c
+        scrub.c small_file.c space.c space_plan.c space_text.c start.c status.c store_state.c stores.c
+        upgrade.c version.c
         checkpoint/catchup.c checkpoint/checkpoint.c checkpoint/names.c checkpoint/snapshot.c
         members/change_rules.c members/configuration.c members/founding.c members/join.c members/members.c
         members/reconcile.c members/requests.c members/table.c

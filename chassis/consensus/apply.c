@@ -260,6 +260,7 @@ void apply_init(struct chassis_consensus *n)
     n->stored_task.run = on_stored;
     n->store_task.run = apply_store_run;
     n->applier.timer.run = apply_timer_run;
+    n->space.shrink.run = apply_shrink_run;
     n->flush_task.run = apply_flush_run;
     n->flushed_task.run = apply_flushed;
 }

@@ -1,6 +1,7 @@
 #include "consensus/apply_run.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/hash.h"
@@ -10,8 +11,10 @@
 #include "consensus/checksum.h"
 #include "os/os.h"
 #include "store/checked.h"
+#include "store/shrink.h"
 
 enum { META_FORMAT = 1, META_LEN = 4 + 1 + 8 + 8 };
+enum { SHRINK_HOLES = 512 }; /* at once, so that commands wait only briefly */
 
 /* --- the store's own row ----------------------------------------------------------------------- */
 
@@ -263,6 +266,32 @@ void apply_flush_run(struct chassis_task *task)
         store_run(n);
     }
     chassis_post(n->o.loop, &n->flushed_task);
+}
+
+/* Gives the room of the store's free pages back. It notes what the file keeps in the end, so that the
+ * plan does not ask for that again. */
+void apply_shrink_run(struct chassis_task *task)
+{
+    struct chassis_consensus *n =
+        chassis_container_of(task, struct chassis_consensus, space.shrink);
+    struct chassis_store *engine = chassis_checked_engine(n->store);
+    struct chassis_store_space space = {0};
+    if (n->applier.txn != NULL) {
+        store_run(n);
+        notify_stored(n);
+    }
+    (void)engine->ops->space(engine, &space); /* first: a reader that ends frees more pages */
+    uint64_t before = chassis_store_file_bytes(engine);
+    int rc = chassis_store_shrink(engine, SHRINK_HOLES);
+    uint64_t after = chassis_store_file_bytes(engine);
+    if (rc != CHASSIS_BUSY || after >= before) {
+        atomic_store(&n->space.unshrunk_bytes, after - MIN(after, space.used_bytes));
+    }
+    if (rc != 0 && rc != CHASSIS_BUSY) {
+        chassis_log_warn(n->log, "the store's file cannot give its free pages back",
+                         chassis_f_code(rc));
+    }
+    atomic_store(&n->space.shrinking, false);
 }
 
 void apply_timer_run(struct chassis_timer *timer)

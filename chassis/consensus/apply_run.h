@@ -26,6 +26,7 @@ int apply_write_meta(struct chassis_txn *txn, unsigned table, uint64_t index, ui
 void apply_entry_run(struct chassis_consensus *n, struct chassis_txn *txn, struct apply_entry *e);
 void apply_batch_run(struct chassis_task *task);
 void apply_store_run(struct chassis_task *task);
+void apply_shrink_run(struct chassis_task *task);
 void apply_flush_run(struct chassis_task *task);
 void apply_timer_run(struct chassis_timer *timer);
 /* The node is abandoned: discards the open transaction. */

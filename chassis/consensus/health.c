@@ -42,18 +42,23 @@ static void measure(struct chassis_consensus *n, uint64_t now)
 
 static void report(struct chassis_consensus *n, uint64_t now)
 {
-    struct health_report is = {
-        .stalled = now < n->health.remember_ns, .disk = n->space.disk, .reclaim = n->space.reclaim};
+    struct health_report is = {.stalled = now < n->health.remember_ns,
+                               .disk = n->space.disk,
+                               .reclaim = n->space.shrinks && n->space.reclaim == RECLAIM_NONE
+                                              ? RECLAIM_RUNNING
+                                              : n->space.reclaim,
+                               .stores = n->space.stores};
     struct health_report *sent = &n->health.sent;
-    bool changed =
-        is.stalled != sent->stalled || is.disk != sent->disk || is.reclaim != sent->reclaim;
+    bool changed = is.stalled != sent->stalled || is.disk != sent->disk ||
+                   is.reclaim != sent->reclaim || is.stores != sent->stores;
     bool repeats = is.stalled || is.disk != CHASSIS_ROOM_ENOUGH || is.reclaim != RECLAIM_NONE;
     if (!changed && (!repeats || now - sent->at_ns < REPORT_MS * CHASSIS_NS_PER_MS)) {
         return;
     }
     *sent = is;
     sent->at_ns = now;
-    const uint8_t body[] = {0, ABOUT_HEALTH, is.stalled, (uint8_t)is.disk, (uint8_t)is.reclaim};
+    const uint8_t body[] = {
+        0, ABOUT_HEALTH, is.stalled, (uint8_t)is.disk, (uint8_t)is.reclaim, (uint8_t)is.stores};
     struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view(body, sizeof body)};
     peer_foreach (p, n) {
         if (p->up) {
@@ -91,12 +96,18 @@ void health_receive_report(struct chassis_consensus *n, uint64_t peer, struct ch
         return;
     }
     uint8_t reclaim = chassis_read_byte(r); /* nodes before 0.9.0 send none */
+    bool has_reclaim = !r->bad;
+    uint8_t stores = chassis_read_byte(r);
+    if (r->bad) { /* nodes before 0.10.0 store nothing on a full disk */
+        stores = disk < CHASSIS_ROOM_FULL ? ACCEPTS_ALL : ACCEPTS_NOTHING;
+    }
     struct health_report *health = &peer_find(n, peer)->health;
     uint64_t low_ns = health->disk != CHASSIS_ROOM_ENOUGH ? health->low_ns : node_now(n);
     *health = (struct health_report){
         .stalled = stalled != 0,
         .disk = disk < CHASSIS_ROOM_FULL ? (enum chassis_room)disk : CHASSIS_ROOM_FULL,
-        .reclaim = !r->bad && reclaim <= RECLAIM_TIGHT ? (enum reclaim)reclaim : RECLAIM_NONE,
+        .stores = stores < ACCEPTS_NOTHING ? (enum disk_accepts)stores : ACCEPTS_NOTHING,
+        .reclaim = has_reclaim && reclaim <= RECLAIM_TIGHT ? (enum reclaim)reclaim : RECLAIM_NONE,
         .at_ns = node_now(n),
         .low_ns = low_ns};
 }

@@ -60,6 +60,7 @@ static int try_append(struct chassis_consensus *n, struct log_append *a,
     /* An empty entry may use the reserve, because it allows the checkpoint that frees the log. */
     a->append.urgent = n->o.records != NULL ? chassis_journal_urgent(n->journal, records, count)
                                             : count == 1 && records[0].type == RAFT_BARRIER;
+    a->append.urgent = a->append.urgent || space_lends_reserve(n, records, count);
     a->append.done = on_appended;
     int rc = space_holds_entries(n) ? CHASSIS_NO_SPACE
                                     : chassis_journal_append(n->journal, &a->append, &err);

@@ -82,6 +82,7 @@ struct health_report {
     bool stalled; /* now or of late */
     enum chassis_room disk;
     enum reclaim reclaim;
+    enum disk_accepts stores;
     uint64_t at_ns;
     uint64_t low_ns; /* since when its disk is low */
 };
@@ -260,7 +261,7 @@ struct chassis_consensus {
         uint64_t checked_ns;
         uint64_t free_bytes;             /* of the disk at checked_ns */
         uint64_t log_bytes;              /* appended since then */
-        enum chassis_room disk;          /* low: only what frees space; full: nothing */
+        enum chassis_room disk;          /* as planned last, like `accepts` and `stores` */
         enum chassis_room store;         /* as measured last */
         uint64_t used_bytes;             /* of the store, as measured last */
         uint64_t mark;                   /* last log index at that measurement */
@@ -273,6 +274,18 @@ struct chassis_consensus {
         uint64_t expected_ns; /* until then, garbage is expected to give room back */
         uint64_t waiting_ns;  /* since when commands wait for that room; 0 = none does */
         uint64_t held_ns;     /* until then, commands count as waiting for a follower's room */
+        enum disk_accepts accepts, stores;
+        enum disk_accepts majority; /* what a majority of the voters stores, by their reports */
+        bool shrinks;               /* `shrinks_store` of the plan */
+        uint64_t burst_bytes;       /* `burst` of the plan */
+        uint64_t file_bytes;        /* of the store, while the disk is low */
+        const char *deletion;       /* how an operator deletes data of this service; may be NULL */
+        uint64_t measured_index, checkpoint_bytes; /* the checkpoint that was measured last */
+        char refusal[CHASSIS_ERROR_TEXT_MAX];
+        uint64_t shrunk_index;      /* applied when the store shrank; see space_wants_checkpoint */
+        struct chassis_task shrink; /* loop -> apply thread */
+        atomic_bool shrinking;      /* that task is queued or runs */
+        _Atomic uint64_t unshrunk_bytes; /* of free pages that the file could not give back */
         bool (*compact)(void *data);
         void *compact_data;
     } space;
@@ -535,6 +548,14 @@ static inline bool node_stalled(const struct chassis_consensus *n)
 static inline bool node_left_behind(const struct chassis_consensus *n)
 {
     return n->health.aside && (node_stalled(n) || n->stalled != NULL);
+}
+/* The free space below which the disk is low. */
+static inline uint64_t node_low_mark(const struct chassis_consensus *n)
+{
+    return space_plan_low_mark(&(struct disk_facts){.reserve = n->o.reserve_bytes,
+                                                    .live = n->space.used_bytes,
+                                                    .written = atomic_load(&n->checkpoint_written),
+                                                    .has_store = n->o.records == NULL});
 }
 /* CHASSIS_BAD_VERSION if this build is too old for `version`. Any thread. */
 static inline int node_check_version(const struct chassis_consensus *n, uint32_t version,

@@ -9,6 +9,7 @@
 #include "consensus/digest.h"
 #include "consensus/peers/peer.h"
 #include "consensus/space.h"
+#include "consensus/space_text.h"
 #include "consensus/timeout.h"
 #include "os/os.h"
 
@@ -502,8 +503,8 @@ static void receive_forwarded(struct chassis_consensus *n, uint64_t peer,
     }
     if (n->role != RAFT_LEADER || n->closing || space_defers(n, e.command)) {
         refuse_forwarded(n, peer, &e, CHASSIS_NOT_LEADER, "");
-    } else if (space_refuses_disk(n, e.command) != NULL && !space_expects_room(n)) {
-        refuse_forwarded(n, peer, &e, CHASSIS_NO_SPACE, "the disk of the leader is nearly full");
+    } else if (space_refuses_disk(n, e.command) && !space_expects_room(n)) {
+        refuse_forwarded(n, peer, &e, CHASSIS_NO_SPACE, space_explain_refusal(n));
     } else if (n->n_forwarded >= ROUND_FORWARDED_MAX) {
         refuse_forwarded(n, peer, &e, CHASSIS_RESOURCE_EXHAUSTED,
                          "too many commands are waiting to be committed");
@@ -539,7 +540,7 @@ void propose_receive(struct chassis_consensus *n, uint64_t peer, const struct fr
         n->forward_after_ns = node_now(n) + n->o.heartbeat_ms * CHASSIS_NS_PER_MS;
         return;
     }
-    char text[256]; /* the leader's reason */
+    char text[CHASSIS_ERROR_TEXT_MAX]; /* the leader's reason */
     snprintf(text, sizeof text, "%.*s", CHASSIS_VIEW_ARG(m->body));
     proposal_fail(n, p, m->status, text[0] != '\0' ? text : chassis_status_text(m->status));
 }
@@ -548,6 +549,9 @@ void propose_tick(struct chassis_consensus *n, uint64_t now)
 {
     if (propose_accept(n)) { /* start their timeouts even during a slow write */
         node_schedule(n);
+    }
+    if (space_blocks_entries(n) && atomic_load(&n->outstanding) != 0) {
+        propose_fail_all(n, CHASSIS_NO_SPACE, space_explain_refusal(n));
     }
     proposal_expire(n, now);
 }

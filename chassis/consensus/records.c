@@ -7,6 +7,7 @@
 #include "consensus/core.h"
 #include "consensus/peers/peer.h"
 #include "consensus/space.h"
+#include "consensus/space_text.h"
 #include "journal/damage.h"
 
 enum { SHORT_LOG_DIVISOR = 16 };
@@ -202,19 +203,13 @@ int chassis_consensus_admit(struct chassis_consensus *n, bool urgent, struct cha
     if (n->space.disk == CHASSIS_ROOM_ENOUGH) {
         return majority_has_room(n, CHASSIS_ROOM_ENOUGH, false)
                    ? 0
-                   : chassis_error_set(err, CHASSIS_NO_SPACE,
-                                       "the disks of the other nodes are nearly "
-                                       "full: free some space there");
+                   : chassis_error_set(err, CHASSIS_NO_SPACE, "%s", space_explain_refusal(n));
     }
     if (n->health.worse_off.waiting && !space_expects_room(n)) {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE,
                                  "the disk of this node is nearly full: another node takes over");
     }
-    return chassis_error_set(err, CHASSIS_NO_SPACE,
-                             "the disk of '%s' is nearly full: it needs a reserve of %llu bytes: "
-                             "free some, appends then go on by themselves",
-                             n->o.records->journal.directory,
-                             (unsigned long long)n->o.reserve_bytes);
+    return chassis_error_set(err, CHASSIS_NO_SPACE, "%s", space_explain_refusal(n));
 }
 
 bool chassis_consensus_reclaims_room(struct chassis_consensus *n)

@@ -4,7 +4,10 @@
 
 #include "consensus/node.h"
 #include "consensus/records_options.h"
+#include "consensus/space_text.h"
 #include "journal/space.h"
+#include "store/checked.h"
+#include "store/shrink.h"
 
 enum {
     CHECK_MS = 200,
@@ -86,17 +89,9 @@ static void measure_store(struct chassis_consensus *n)
 
 /* --- the disk and its garbage --- */
 
-uint64_t space_reserve(const struct chassis_consensus *n)
-{
-    return space_plan_low_mark(&(struct disk_facts){.reserve = n->o.reserve_bytes,
-                                                    .live = n->space.used_bytes,
-                                                    .written = atomic_load(&n->checkpoint_written),
-                                                    .has_store = n->o.records == NULL});
-}
-
 uint64_t space_room(const struct chassis_consensus *n)
 {
-    return n->space.free_bytes - MIN(n->space.free_bytes, space_reserve(n));
+    return n->space.free_bytes - MIN(n->space.free_bytes, node_low_mark(n));
 }
 
 /* Whether a checkpoint that was replaced keeps its room until a follower has fetched it. */
@@ -113,19 +108,22 @@ static bool sends_old_checkpoint(const struct chassis_consensus *n)
 /* The facts of the last measurement, with the node's present state. */
 static struct disk_facts collect_facts(struct chassis_consensus *n)
 {
-    bool rests = n->stalled != NULL && n->applied >= MIN(n->commit, n->durable);
+    uint64_t unshrunk = atomic_load(&n->space.unshrunk_bytes);
     return (struct disk_facts){
         .free = n->space.free_bytes,
         .reserve = n->o.reserve_bytes,
         .journal_reserve = chassis_journal_reserve_bytes(n->journal),
+        .unprepared = chassis_journal_unprepared_bytes(n->journal),
+        .store = n->space.file_bytes - MIN(n->space.file_bytes, unshrunk),
         .live = n->space.used_bytes,
         .log = chassis_journal_span_bytes(n->journal, n->log_stream),
         .checkpoint = n->checkpoint_store_bytes,
         .written = atomic_load(&n->checkpoint_written),
-        .admitted = rests ? 0 : n->space.coming_bytes + n->space.later_bytes,
+        .admitted = n->space.coming_bytes + n->space.later_bytes,
         .has_store = n->o.records == NULL,
         .is_leader = n->role == RAFT_LEADER,
         .is_stalled = n->stalled != NULL,
+        .is_resting = n->stalled != NULL && n->applied >= MIN(n->commit, n->durable),
         .is_checkpointing = n->job != NULL,
         .is_pausing =
             n->checkpoint_retry > n->checkpoint_index && node_now(n) < n->checkpoint_low_ns,
@@ -140,6 +138,17 @@ struct disk_plan space_plan(struct chassis_consensus *n)
     return space_plan_disk(&facts);
 }
 
+uint64_t chassis_consensus_checkpoint_lacks(struct chassis_consensus *n)
+{
+    uint64_t needed = n->space.used_bytes + space_plan(n).kept_free;
+    return needed - MIN(needed, n->space.free_bytes);
+}
+
+bool space_wants_checkpoint(const struct chassis_consensus *n)
+{
+    return n->space.disk != CHASSIS_ROOM_ENOUGH || n->checkpoint_index < n->space.shrunk_index;
+}
+
 bool space_holds_entries(struct chassis_consensus *n)
 {
     if (n->space.reclaim != RECLAIM_RUNNING) {
@@ -148,6 +157,20 @@ bool space_holds_entries(struct chassis_consensus *n)
     struct disk_facts facts = collect_facts(n);
     facts.free -= MIN(facts.free, n->space.log_bytes);
     return space_plan_disk(&facts).holds_entries;
+}
+
+/* Collects the facts that matter only on a low disk. */
+static void measure_garbage(struct chassis_consensus *n)
+{
+    chassis_journal_measure_space(n->journal); /* an idle journal has not noticed it */
+    n->space.is_freeing = chassis_journal_reclaims_room(n->journal) || sends_old_checkpoint(n);
+    struct chassis_store *store = chassis_consensus_store_acquire(n);
+    n->space.file_bytes = chassis_store_file_bytes(chassis_checked_engine(store));
+    chassis_consensus_store_release(n, store);
+    uint64_t unused = n->space.file_bytes - MIN(n->space.file_bytes, n->space.used_bytes);
+    if (unused < atomic_load(&n->space.unshrunk_bytes)) {
+        atomic_store(&n->space.unshrunk_bytes, unused);
+    }
 }
 
 static void check_disk(struct chassis_consensus *n)
@@ -159,16 +182,26 @@ static void check_disk(struct chassis_consensus *n)
         free_bytes = UINT64_MAX;
     }
     n->space.free_bytes = free_bytes;
-    n->space.disk = space_plan(n).room;
     n->space.is_freeing = false;
-    if (n->space.disk != CHASSIS_ROOM_ENOUGH) {
-        chassis_journal_measure_space(n->journal); /* an idle journal has not noticed it */
-        n->space.is_freeing = chassis_journal_reclaims_room(n->journal) || sends_old_checkpoint(n);
+    if (space_plan(n).room != CHASSIS_ROOM_ENOUGH) {
+        measure_garbage(n);
     }
     struct chassis_journal_usage is = chassis_journal_usage(n->journal);
     n->space.live_bytes = n->o.records != NULL ? is.live_bytes : n->space.used_bytes;
     n->space.dead_bytes = is.dead_bytes + (n->o.records != NULL ? 0 : is.live_bytes);
-    n->space.reclaim = space_plan(n).next;
+    struct disk_plan plan = space_plan(n);
+    n->space.disk = plan.room;
+    n->space.reclaim = plan.next;
+    n->space.accepts = plan.accepts;
+    n->space.stores = plan.stores;
+    n->space.burst_bytes = plan.burst;
+    n->space.shrinks = plan.shrinks_store;
+    if (plan.shrinks_store && !n->closing && !atomic_exchange(&n->space.shrinking, true)) {
+        n->space.shrunk_index = n->applied;
+        chassis_post(n->o.apply, &n->space.shrink);
+    } else if (plan.room == CHASSIS_ROOM_ENOUGH && !plan.gains_by_checkpoint) {
+        n->space.shrunk_index = 0;
+    }
 }
 
 void chassis_consensus_set_compactor(struct chassis_consensus *n, bool (*compact)(void *data),
@@ -204,24 +237,75 @@ enum chassis_compaction chassis_consensus_compaction(struct chassis_consensus *n
 static bool compact_store(struct chassis_consensus *n)
 {
     return n->space.compact != NULL && n->role == RAFT_LEADER &&
-           n->space.disk != CHASSIS_ROOM_FULL &&
+           MAX(n->space.accepts, n->space.majority) != ACCEPTS_NOTHING &&
            chassis_consensus_compaction(n) == CHASSIS_COMPACTION_URGENT &&
            n->space.compact(n->space.compact_data);
 }
 
 bool space_expects_room(struct chassis_consensus *n)
 {
-    if (compact_store(n) || n->space.reclaim == RECLAIM_RUNNING ||
+    if (compact_store(n) || n->space.shrinks || n->space.reclaim == RECLAIM_RUNNING ||
         n->space.reclaim == RECLAIM_NEEDS_ENTRY) {
         n->space.expected_ns = node_now(n) + VISIBLE_MS * CHASSIS_NS_PER_MS;
     }
     return node_now(n) < n->space.expected_ns;
 }
 
-void chassis_consensus_describe_disk(struct chassis_consensus *n, struct chassis_buf *out)
+/* --- the disks of the other voters --- */
+
+/* Counts the connected voters, and this node, that store the entries of this level. */
+static unsigned count_storing(const struct chassis_consensus *n, enum disk_accepts level)
 {
-    struct chassis_journal_usage usage = {n->space.live_bytes, n->space.dead_bytes};
-    chassis_journal_describe_usage(out, usage, node_now(n) < n->space.expected_ns);
+    unsigned count = node_votes(n, n->identity.id) && n->space.stores <= level;
+    peer_foreach (p, n) {
+        count += p->up && p->health.stores <= level && node_votes(n, p->member->id);
+    }
+    return count;
+}
+
+/* If too few voters are connected, the disks are not the cause. */
+static enum disk_accepts find_majority(const struct chassis_consensus *n)
+{
+    for (enum disk_accepts level = ACCEPTS_ALL; level <= ACCEPTS_NOTHING; level++) {
+        if (count_storing(n, level) > node_voters(n) / 2) {
+            return level;
+        }
+    }
+    return ACCEPTS_ALL;
+}
+
+static bool full_voter_makes_room(const struct chassis_consensus *n)
+{
+    peer_foreach (p, n) {
+        if (p->up && p->health.stores != ACCEPTS_ALL && node_votes(n, p->member->id) &&
+            (p->health.reclaim == RECLAIM_RUNNING || p->health.reclaim == RECLAIM_NEEDS_ENTRY)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A report may show a passing state. So commands wait for a moment before they are refused. */
+static void check_majority(struct chassis_consensus *n, uint64_t now)
+{
+    enum disk_accepts was = n->space.majority;
+    n->space.majority = n->o.records == NULL ? find_majority(n) : ACCEPTS_ALL;
+    if (n->space.majority == ACCEPTS_ALL || node_only_voter(n)) {
+        return;
+    }
+    if (n->space.majority > was || full_voter_makes_room(n)) {
+        n->space.expected_ns = now + VISIBLE_MS * CHASSIS_NS_PER_MS;
+    }
+    if (was == ACCEPTS_ALL) {
+        chassis_log_warn(n->log, "no majority has room for writes",
+                         chassis_f_str("why", space_explain_refusal(n)));
+    }
+}
+
+bool space_blocks_entries(struct chassis_consensus *n)
+{
+    return n->space.majority == ACCEPTS_NOTHING && node_now(n) >= n->space.expected_ns &&
+           (n->stalled != NULL || !node_only_voter(n));
 }
 
 /* Appended bytes are written again in the store. So measure after each eighth of the reserve. */
@@ -241,7 +325,9 @@ void space_tick(struct chassis_consensus *n, uint64_t now)
         n->space.checked_ns = now;
         check_disk(n);
     }
-    bool low = n->space.disk != CHASSIS_ROOM_ENOUGH || space_everywhere(n) != CHASSIS_ROOM_ENOUGH;
+    check_majority(n, now);
+    bool low = n->space.disk != CHASSIS_ROOM_ENOUGH || n->space.majority != ACCEPTS_ALL ||
+               space_everywhere(n) != CHASSIS_ROOM_ENOUGH;
     if (due && (!space_expects_room(n) || !low)) {
         n->space.waiting_ns = 0;
     }
@@ -283,22 +369,51 @@ bool space_is_compaction(const struct chassis_consensus *n, struct chassis_view 
     return frees_of(n, command) == CHASSIS_FREES_NOW;
 }
 
-const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command)
+bool space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command)
 {
-    if (n->space.disk == CHASSIS_ROOM_ENOUGH ||
-        (n->space.disk == CHASSIS_ROOM_LOW && frees_of(n, command) != CHASSIS_FREES_NOTHING)) {
-        return NULL;
-    }
-    return n->space.free_bytes < space_reserve(n) - n->o.reserve_bytes
-               ? "the disk of this node is nearly full: even without raft.reserve it has no room "
-                 "for a checkpoint of the store; delete records, or free some space"
-               : "the disk of this node is nearly full: it needs raft.reserve and room for a "
-                 "checkpoint; delete records, free some space, or lower raft.reserve";
+    return n->space.accepts != ACCEPTS_ALL &&
+           !space_plan_accepts(n->space.accepts, frees_of(n, command));
 }
 
 bool space_defers(const struct chassis_consensus *n, struct chassis_view command)
 {
-    return n->health.worse_off.waiting && space_refuses_disk(n, command) != NULL;
+    return n->health.worse_off.waiting && space_refuses_disk(n, command);
+}
+
+static bool frees_room(const struct chassis_consensus *n,
+                       const struct chassis_journal_record *entry)
+{
+    struct envelope e;
+    return entry->type != RAFT_COMMAND || envelope_decode(entry->payload, &e) != 0 ||
+           e.kind != ENVELOPE_SERVICE ||
+           space_plan_accepts(ACCEPTS_DELETIONS, frees_of(n, e.command));
+}
+
+/* Whether the other voters commit ordinary entries without this node. */
+static bool others_have_room(const struct chassis_consensus *n)
+{
+    unsigned count = 0;
+    peer_foreach (p, n) {
+        count += p->up && p->health.disk != CHASSIS_ROOM_FULL && node_votes(n, p->member->id);
+    }
+    return count > node_voters(n) / 2;
+}
+
+/* An entry that no majority stores would block the deletions behind it. The leader admits no more
+ * such entries by then. */
+bool space_lends_reserve(struct chassis_consensus *n, const struct chassis_journal_record *entries,
+                         unsigned count)
+{
+    if (n->space.disk == CHASSIS_ROOM_ENOUGH) {
+        return false;
+    }
+    bool is_needed = n->role == RAFT_LEADER || !others_have_room(n);
+    for (unsigned i = 0; i < count && !is_needed; i++) {
+        if (!frees_room(n, &entries[i])) {
+            return false;
+        }
+    }
+    return space_plan(n).lends_reserve;
 }
 
 int space_accept(struct chassis_consensus *n, struct chassis_view command, const char **ret_why)
@@ -307,16 +422,18 @@ int space_accept(struct chassis_consensus *n, struct chassis_view command, const
         *ret_why = "the disk or the apply thread of this node makes no progress: ask another node";
         return CHASSIS_UNAVAILABLE;
     }
-    *ret_why = space_refuses_disk(n, command);
-    if (*ret_why == NULL) {
+    bool steps_down = n->health.aside && n->space.disk == CHASSIS_ROOM_FULL;
+    if (!steps_down && !space_refuses_disk(n, command)) {
         return 0;
     }
     /* The leader decides. A follower must store the entry whoever proposes it, so its refusal would
      * save nothing. */
-    if (!n->health.aside) {
-        return n->space.disk == CHASSIS_ROOM_LOW || space_expects_room(n) ? 0 : CHASSIS_NO_SPACE;
+    bool is_low = n->space.disk == CHASSIS_ROOM_LOW;
+    if (n->health.aside ? is_low && n->role != RAFT_LEADER : is_low || space_expects_room(n)) {
+        return 0;
     }
-    return n->space.disk == CHASSIS_ROOM_LOW && n->role != RAFT_LEADER ? 0 : CHASSIS_UNAVAILABLE;
+    *ret_why = space_explain_refusal(n);
+    return n->health.aside ? CHASSIS_UNAVAILABLE : CHASSIS_NO_SPACE;
 }
 
 /* A burst may exceed the room that is left. So it is admitted in parts, with a measurement for each.
@@ -324,7 +441,7 @@ int space_accept(struct chassis_consensus *n, struct chassis_view command, const
 static enum space_result admit_to_disk(struct chassis_consensus *n, struct chassis_view command,
                                        uint64_t batch_takes, const char **ret_why)
 {
-    uint64_t part = MAX(n->o.reserve_bytes / 8, space_room(n) / 4);
+    uint64_t part = MAX(n->space.burst_bytes, space_room(n) / 4);
     if (n->space.coming_bytes + n->space.later_bytes + batch_takes > part ||
         n->space.log_bytes > part) {
         if (batch_takes != 0 || n->applied < n->last_index) {
@@ -333,8 +450,12 @@ static enum space_result admit_to_disk(struct chassis_consensus *n, struct chass
         n->space.checked_ns = 0;
         space_tick(n, node_now(n));
     }
-    *ret_why = space_refuses_disk(n, command);
-    return *ret_why != NULL ? SPACE_REFUSED : SPACE_ADMITTED;
+    enum disk_accepts accepts = MAX(n->space.accepts, n->space.majority);
+    if (accepts == ACCEPTS_ALL || space_plan_accepts(accepts, frees_of(n, command))) {
+        return SPACE_ADMITTED;
+    }
+    *ret_why = space_explain_refusal(n);
+    return SPACE_REFUSED;
 }
 
 static enum space_result admit_to_store(struct chassis_consensus *n, struct chassis_view command,
@@ -359,12 +480,7 @@ static enum space_result admit_to_store(struct chassis_consensus *n, struct chas
         return SPACE_REFUSED;
     }
     if (room != CHASSIS_ROOM_ENOUGH && frees == CHASSIS_FREES_NOTHING) {
-        *ret_why =
-            n->space.store == room
-                ? "the store is nearly full: over 90 % of raft.store_size is used; delete records, "
-                  "or give the nodes more"
-                : "the store of another node is nearly full: over 90 % of its raft.store_size is "
-                  "used; delete records, or give that node more";
+        *ret_why = space_explain_full_store(n, n->space.store == room);
         return SPACE_REFUSED;
     }
     unsigned most = frees == CHASSIS_FREES_NOTHING ? LOW_PERCENT : DELETE_PERCENT;
@@ -391,7 +507,7 @@ static bool follower_makes_room(struct chassis_consensus *n)
 static enum space_result wait_for_room(struct chassis_consensus *n, const char **ret_why)
 {
     n->space.waiting_ns = n->space.waiting_ns != 0 ? n->space.waiting_ns : node_now(n);
-    *ret_why = "room is still being made on the leader's disk or in the store: try again";
+    *ret_why = "room is still being made on a node's disk or in the store: try again";
     return node_now(n) - n->space.waiting_ns < SPACE_WAIT_MS * CHASSIS_NS_PER_MS
                ? SPACE_WAITS_FOR_ROOM
                : SPACE_TIMED_OUT;

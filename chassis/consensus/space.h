@@ -15,6 +15,8 @@
 
 #include "consensus/space_plan.h"
 
+struct chassis_journal_record;
+
 enum { SPACE_WAIT_MS = 5000 }; /* the longest wait of a write for the room that garbage takes */
 
 /* How much of what it keeps without need the leader's service should drop. */
@@ -34,9 +36,8 @@ void chassis_consensus_set_compactor(struct chassis_consensus *node, bool (*comp
  * holds its checkpoint. It does not change while the node runs. */
 uint64_t chassis_consensus_store_most(struct chassis_consensus *node);
 
-/* Appends the live and the dead bytes on the disk to the text of a health check. Live are the store,
- * or the records of replicated streams. Dead are the log, or the removed records. */
-void chassis_consensus_describe_disk(struct chassis_consensus *node, struct chassis_buf *out);
+/* The free space that a checkpoint lacks on this node, or 0. */
+uint64_t chassis_consensus_checkpoint_lacks(struct chassis_consensus *node);
 
 /* ---- for the other parts ---- */
 
@@ -47,12 +48,13 @@ enum space_result {
     SPACE_TIMED_OUT,      /* that wait has reached its limit */
     SPACE_REFUSED,
 };
-/* The free space below which the disk is low. */
-uint64_t space_reserve(const struct chassis_consensus *n);
-/* The free space above that. */
+/* The free space above the low mark. */
 uint64_t space_room(const struct chassis_consensus *n);
 /* The plan for the last measurement and the node's present state. */
 struct disk_plan space_plan(struct chassis_consensus *n);
+/* Whether the disk is low, or the store has shrunk since the last checkpoint. A rebuild from that
+ * checkpoint would need the store's former room, which other data may take. */
+bool space_wants_checkpoint(const struct chassis_consensus *n);
 /* `holds_entries` of that plan, after the entries that were appended since the measurement. */
 bool space_holds_entries(struct chassis_consensus *n);
 /* Whether garbage is about to give room back to this node, or on the leader to the stores. */
@@ -64,8 +66,13 @@ void space_appended(struct chassis_consensus *n, size_t len);
  * a wait, ask again in the next iteration. */
 enum space_result space_admit(struct chassis_consensus *n, struct chassis_view command,
                               uint64_t *batch_takes, const char **ret_why);
-/* NULL, or why this node does not take this command. */
-const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command);
+/* Whether this node's disk has no room for this command. */
+bool space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command);
+/* Whether these entries may use the journal's reserve. */
+bool space_lends_reserve(struct chassis_consensus *n, const struct chassis_journal_record *entries,
+                         unsigned count);
+/* Whether no majority stores any entry, and no room is being made. Proposals would wait in vain. */
+bool space_blocks_entries(struct chassis_consensus *n);
 /* Whether this node takes a command of its own callers, as far as its disk decides that. With
  * CHASSIS_UNAVAILABLE they should ask another node. */
 int space_accept(struct chassis_consensus *n, struct chassis_view command, const char **ret_why);

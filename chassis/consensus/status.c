@@ -84,7 +84,7 @@ void status_iterate(struct chassis_consensus *n)
     s->level = version_level(atomic_load(&n->version.cluster));
     s->disk_room = n->space.disk;
     s->disk_free_bytes = n->space.free_bytes;
-    s->disk_reserve_bytes = space_reserve(n);
+    s->disk_reserve_bytes = node_low_mark(n);
     s->journal_stalled = n->health.journal_stalled;
     s->apply_stalled = n->health.apply_stalled;
     s->aside = n->health.aside;

@@ -41,8 +41,12 @@ static int submit(struct chassis_consensus *n, uint32_t version)
 void upgrade_iterate(struct chassis_consensus *n)
 {
     uint32_t present = atomic_load(&n->version.cluster);
+    /* A new version may bring the command that an operator needs on a full disk. */
+    bool is_full = n->o.records != NULL ? n->space.disk != CHASSIS_ROOM_ENOUGH
+                                        : n->space.accepts > ACCEPTS_DELETIONS ||
+                                              n->space.majority > ACCEPTS_DELETIONS;
     if (present == n->version.build || n->role != RAFT_LEADER || n->closing || n->stalled != NULL ||
-        n->space.disk != CHASSIS_ROOM_ENOUGH || raft_transferee(&n->raft) != 0) {
+        is_full || raft_transferee(&n->raft) != 0) {
         return;
     }
     bool new_cluster = n->last_time_ns == 0 && n->checkpoint_index == 0; /* no command so far */

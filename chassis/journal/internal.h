@@ -135,12 +135,13 @@ struct prepare_job {
     struct chassis_file *file; /* result, once it is whole */
     uint32_t unlink_from, unlink_to;
     uint64_t reserve_bytes;
-    uint32_t missing_bytes; /* of the segment, before this job */
-    uint32_t adds_bytes;    /* of these */
-    bool for_cleaning;      /* on a full disk, which may stay full although this job succeeds */
-    uint64_t free_bytes;    /* result */
-    int rc;                 /* result of preparing */
-    bool failed;            /* no room even for a journal that closes */
+    uint32_t prepared_bytes; /* the owner's copy of `making.filled` */
+    uint32_t missing_bytes;  /* of the segment, before this job */
+    uint32_t adds_bytes;     /* of these */
+    bool for_cleaning;       /* on a full disk, which may stay full although this job succeeds */
+    uint64_t free_bytes;     /* result */
+    int rc;                  /* result of preparing */
+    bool failed;             /* no room even for a journal that closes */
 };
 
 /* A record that segment cleaning has copied. */

@@ -12,6 +12,7 @@
 
 #include "base/array.h"
 #include "journal/internal.h"
+#include "journal/space.h"
 
 static size_t payload_max(const struct chassis_journal *j)
 {
@@ -379,12 +380,15 @@ static int check_append(struct chassis_journal *j, const struct stream *s,
     }
     if (j->no_space && !a->urgent) {
         journal_prepare(j); /* checks the space again; rate-limited */
+        struct chassis_journal_usage is = chassis_journal_usage(j);
         return chassis_error_set(
             err, CHASSIS_NO_SPACE,
-            "the disk of '%s' is nearly full: it needs a reserve of %llu bytes and %llu for the "
-            "next file: free some, appends then go on by themselves",
-            j->directory, (unsigned long long)j->reserve_bytes,
-            (unsigned long long)j->segment_bytes);
+            "the disk of '%s' is nearly full: %.1f MiB are free, and it needs a reserve of %.1f "
+            "MiB "
+            "and %.1f MiB for the next file; the journal has %.1f MiB of live data and %.1f MiB of "
+            "removed data",
+            j->directory, chassis_mib(j->free_bytes), chassis_mib(j->reserve_bytes),
+            chassis_mib(j->segment_bytes), chassis_mib(is.live_bytes), chassis_mib(is.dead_bytes));
     }
     if (j->pending_bytes != 0 && j->pending_bytes + bytes > j->pending_bytes_max) {
         return chassis_error_set(err, CHASSIS_BUSY,

@@ -9,6 +9,7 @@
 
 #include "base/fault.h"
 #include "journal/internal.h"
+#include "journal/space.h"
 
 uint32_t journal_segment_size(const struct chassis_journal *j, uint32_t number)
 {
@@ -239,6 +240,7 @@ static void prepare_done(struct chassis_task *task)
         journal_segment(j, job->number)->file = job->file;
         job->file = NULL;
     }
+    job->prepared_bytes = job->making.file != NULL ? job->making.filled : 0;
     job->failed = j->closing && job->to != 0 && rc == CHASSIS_NO_SPACE;
     if (job->unlink_from != job->unlink_to) {
         j->freed_ns = j->space_checked_ns;
@@ -320,6 +322,17 @@ static uint32_t making_goal(struct chassis_journal *j, const struct segment *seg
     }
     uint64_t goal = (uint64_t)seg->size * j->tail_offset * 3 / (tail * 2);
     return goal < seg->size ? (uint32_t)(goal / SEGMENT_STEP * SEGMENT_STEP) : seg->size;
+}
+
+uint64_t chassis_journal_unprepared_bytes(struct chassis_journal *j)
+{
+    if (journal_has_next_segment(j)) {
+        return 0;
+    }
+    uint32_t number = j->tail_segment + (journal_segment(j, j->tail_segment)->file != NULL);
+    uint32_t goal = making_goal(
+        j, &(struct segment){.number = number, .size = journal_segment_size(j, number)});
+    return goal > j->prepare.prepared_bytes ? goal - j->prepare.prepared_bytes : 0;
 }
 
 /* How far to fill the segment now; 0 = nothing to do. */

@@ -7,6 +7,14 @@
 
 #include "journal/journal.h"
 
+/* The page that each message about a full disk names. */
+#define CHASSIS_FULL_DISK_PAGE "docs/guide/full-disk.md"
+
+static inline double chassis_mib(uint64_t bytes)
+{
+    return (double)bytes / (1 << 20);
+}
+
 struct chassis_journal_usage {
     uint64_t live_bytes; /* of the records that a stream still has; an estimate */
     uint64_t dead_bytes; /* of the other records in the files */
@@ -18,6 +26,9 @@ void chassis_journal_describe_usage(struct chassis_buf *out, struct chassis_jour
 
 /* The free space below which the journal refuses appends. */
 uint64_t chassis_journal_reserve_bytes(const struct chassis_journal *journal);
+
+/* What the journal lacks of its next segment by now. The next urgent append takes that at once. */
+uint64_t chassis_journal_unprepared_bytes(struct chassis_journal *journal);
 
 /* How many bytes of appends may be under way at once. An accepted record that finds no room would
  * hold up the copies that make room. */

@@ -3,6 +3,7 @@
 
 #include "broker/broker.h"
 #include "consensus/options.h"
+#include "consensus/space_text.h"
 #include "os/os.h"
 #include "replica/catalyst.h"
 #include "replica/internal.h"
@@ -82,6 +83,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     int r = chassis_consensus_check_tables(chassis_consensus(c), err);
     r = r == 0 ? open_sink(p, c, err) : r;
     if (r == 0) {
+        chassis_consensus_set_deletion(chassis_consensus(c), p->replica->schema->deletion);
         replica_start(p->replica, chassis_consensus(c), chassis_loop(c));
     }
     return r;

@@ -67,6 +67,8 @@ struct replica_schema {
      * in `data`, which the kit could not take back, or for speed. */
     bool checks_first;
     void *data; /* optional, for caches of this node: apply functions get it as change->data */
+    const char
+        *deletion; /* optional: the command that errors about a full disk name to operators */
 };
 
 /* The kit's own command: it sets the counter of the last revision that was published. */

@@ -234,6 +234,7 @@ static enum chassis_check_state check_space(void *data, struct chassis_buf *ret_
                        (unsigned long long)health.reserve_bytes);
     chassis_journal_describe_usage(ret_why, chassis_journal_usage(c->journal),
                                    chassis_journal_reclaims_room(c->journal));
+    chassis_buf_append_str(ret_why, "; see " CHASSIS_FULL_DISK_PAGE);
     return CHASSIS_CHECK_DEGRADED;
 }
 

@@ -23,6 +23,7 @@ const struct replica_table bp_keys = {BP_TABLE_KEYS, "keys", .layout = &bp_sd_ke
 const struct replica_schema bp_schema = {
     .name = "blueprint",
     .version = BP_VERSION_DELETE_PREFIX,
+    .deletion = "dctl kv del --prefix PREFIX",
     .checks_first = true,
     .tables = {&bp_kinds, &bp_revs, &bp_index, &bp_meta, &bp_leases, &bp_processes, &bp_transitions,
                &bp_nonces, &bp_keys},

@@ -10,6 +10,7 @@
 
 const struct replica_schema draco_schema = {
     .name = "draco",
+    .deletion = "dctl executions delete --status STATUS",
     .tables = {&draco_meta,         &draco_extensions,  &draco_versions,   &draco_names,
                &draco_tokens,       &draco_signers,     &draco_executions, &draco_requests,
                &draco_definitions,  &draco_queue,       &draco_timers,     &draco_leases,

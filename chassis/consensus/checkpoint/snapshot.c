@@ -311,7 +311,7 @@ static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_
  * writes wait, no log limit would trigger one. */
 static void make_room(struct chassis_consensus *n)
 {
-    if (n->space.disk == CHASSIS_ROOM_ENOUGH || n->closing) {
+    if (!space_wants_checkpoint(n) || n->closing) {
         return;
     }
     struct disk_plan plan = space_plan(n);

@@ -40,11 +40,14 @@ struct chassis_entry {
     bool time_in_doubt;
 };
 
-/* Whether a command frees space. This decides its admission when the store is nearly full. */
+/* Whether a command frees space. This decides its admission when store or disk is nearly full. */
 enum chassis_frees {
     CHASSIS_FREES_NOTHING, /* refused from 90 % on */
     CHASSIS_FREES_LATER,   /* a deletion, which takes a little at first: may exceed the limit */
     CHASSIS_FREES_NOW,     /* compaction: never refused for it */
+    /* Work that must end before its records can be deleted. The store admits it like a deletion.
+     * A low disk refuses it earlier, so that it never takes the room that deletions need. */
+    CHASSIS_FREES_EVENTUALLY,
 };
 /* Room in a store. */
 enum chassis_room {
@@ -230,7 +233,7 @@ struct chassis_consensus_status {
     enum chassis_room room_everywhere; /* worst of connected members; decides admission */
     uint32_t version, version_max;     /* the cluster version; the newest that the program knows */
     uint32_t level;                    /* as `version`, for the log entries of consensus itself */
-    enum chassis_room disk_room; /* low: below raft.reserve; full: deletions are refused, too */
+    enum chassis_room disk_room; /* low: below disk_reserve_bytes; full: at most deletions fit */
     uint64_t disk_free_bytes, disk_reserve_bytes;
     bool journal_stalled, apply_stalled; /* no progress for service.stall_timeout */
     bool aside; /* stalled or short of disk space, while a majority of members is better off */

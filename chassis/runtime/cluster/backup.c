@@ -1,6 +1,7 @@
 /* The source of a store's backup: the newest checkpoint file, after asking for a fresh one.
  * Workers read the file. All else runs on the loop. */
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -8,6 +9,8 @@
 
 #include "base/assert.h"
 #include "consensus/options.h"
+#include "consensus/space.h"
+#include "journal/space.h"
 #include "os/work.h"
 #include "runtime/backup_sender.h"
 #include "runtime/cluster/service.h"
@@ -89,10 +92,24 @@ static void on_verified(void *data)
     }
 }
 
+static void fail_for_room(struct backup *b, uint64_t lacking_bytes)
+{
+    char text[256];
+    snprintf(text, sizeof text,
+             "a backup needs a new checkpoint, for which the disk of this node lacks %llu bytes: "
+             "ask another node, or see " CHASSIS_FULL_DISK_PAGE,
+             (unsigned long long)lacking_bytes);
+    backup_sender_fail(&b->sender, CHASSIS_NO_SPACE, text);
+}
+
 static void checkpointed(int status, uint64_t index, void *data)
 {
     struct backup *b = data;
     struct chassis_consensus *node = chassis_consensus(b->c);
+    if (status == CHASSIS_NO_SPACE && chassis_consensus_checkpoint_lacks(node) != 0) {
+        fail_for_room(b, chassis_consensus_checkpoint_lacks(node));
+        return;
+    }
     if (status != 0 && status != CHASSIS_ALREADY_EXISTS) {
         backup_sender_fail(&b->sender, status,
                            status == CHASSIS_SHUTTING_DOWN

@@ -1,6 +1,6 @@
 /* The checks of /readyz of a replicated node. */
 #include "consensus/clocks.h"
-#include "consensus/space.h"
+#include "consensus/space_text.h"
 #include "metrics/series.h"
 #include "runtime/clock_check.h"
 #include "runtime/internal.h"
@@ -57,7 +57,8 @@ static enum chassis_check_state check_disk(void *data, struct chassis_buf *ret_w
     chassis_consensus_status(data, &s);
     checks_show_space(s.disk_free_bytes, s.disk_reserve_bytes);
     if (s.disk_room == CHASSIS_ROOM_ENOUGH) {
-        return CHASSIS_CHECK_OK;
+        return chassis_consensus_describe_majority(data, ret_why) ? CHASSIS_CHECK_DEGRADED
+                                                                  : CHASSIS_CHECK_OK;
     }
     chassis_buf_printf(ret_why, "%s (%llu of %llu bytes)", disk_text,
                        (unsigned long long)s.disk_free_bytes,

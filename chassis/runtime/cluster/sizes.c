@@ -9,7 +9,7 @@ enum {
     STORE_32_BITS = 192 << 20, /* gives the largest possible map, 1 GiB */
 };
 
-/* The services of a small machine share their disk, and a store's file never shrinks. So with that
+/* The services of a small machine share their disk, and a store's file shrinks only on a low disk. So with that
  * profile the store gets an eighth. Otherwise the free space limits it (consensus/space.h). */
 uint64_t cluster_store_size(struct chassis *c, const char *directory)
 {

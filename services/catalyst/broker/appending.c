@@ -67,7 +67,8 @@ static int wait_for_room(struct batch *batch, struct chassis_error *err)
     uint64_t now_ns = chassis_now_ns(b->loop);
     cat_retention_flush(b);
     if (!expects_room(batch->stream)) {
-        return CHASSIS_NO_SPACE;
+        return cat_log_is_journal(batch->stream->log) ? cat_advise_on_full_disk(err)
+                                                      : CHASSIS_NO_SPACE;
     }
     if (b->closing) {
         return chassis_error_set(err, b->replicated ? CHASSIS_NOT_LEADER : CHASSIS_SHUTTING_DOWN,

@@ -16,6 +16,7 @@
 #include "base/list.h"
 #include "catalyst/broker/codec.h"
 #include "base/table.h"
+#include "journal/space.h"
 #include "streams/space.h"
 
 enum {
@@ -332,6 +333,15 @@ static void save_before_removal(struct cat_catalog *c, const struct cat_change *
     }
 }
 
+int cat_advise_on_full_disk(struct chassis_error *err)
+{
+    struct chassis_error facts = *err;
+    return chassis_error_set(err, CHASSIS_NO_SPACE,
+                             "%s; deletions are accepted: `dctl streams purge STREAM`; "
+                             "see " CHASSIS_FULL_DISK_PAGE,
+                             facts.text);
+}
+
 /* Rows are small, and groups cannot wait for them. So they take a part of the reserve while removed
  * events are giving room back. */
 static int append_commit(struct cat_catalog *c, struct cat_commit *commit,
@@ -342,8 +352,12 @@ static int append_commit(struct cat_catalog *c, struct cat_commit *commit,
     if (rc == 0 && !commit->append.journal.urgent) {
         c->borrowed_bytes = 0;
     }
-    if (rc != CHASSIS_NO_SPACE || !chassis_streams_reclaims_room(c->streams)) {
+    if (rc != CHASSIS_NO_SPACE) {
         return rc == 0 ? 0 : chassis_error_set(err, rc, "%s", why.text);
+    }
+    if (!chassis_streams_reclaims_room(c->streams)) {
+        rc = cat_advise_on_full_disk(&why);
+        return chassis_error_set(err, rc, "%s", why.text);
     }
     uint64_t borrowed = c->borrowed_bytes + commit->payload.len + COMMIT_OVERHEAD;
     if (borrowed > chassis_streams_spare_bytes(c->streams) / 2) {

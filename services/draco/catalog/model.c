@@ -303,11 +303,16 @@ static int apply_remove(struct replica_change *change, const void *command)
     return replica_change_reply(change, &c->path);
 }
 
+static enum chassis_frees later(const void *command)
+{
+    return CHASSIS_FREES_LATER;
+}
+
 const struct replica_command draco_catalog_commands[] = {
     {&draco_publish_layout, apply_publish, &draco_catalog_path_layout, .idempotent = true,
      .reply_on_worker = true},
-    {&draco_remove_layout, apply_remove, &draco_catalog_path_layout, .idempotent = true,
-     .reply_on_worker = true},
+    {&draco_remove_layout, apply_remove, &draco_catalog_path_layout, .frees = later,
+     .idempotent = true, .reply_on_worker = true},
     {&draco_add_part_layout, apply_add_part, &draco_catalog_path_layout, .idempotent = true,
      .reply_on_worker = true},
     {0},

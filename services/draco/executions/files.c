@@ -183,7 +183,7 @@ static int apply_taken_over(struct replica_change *change, const void *command)
 /* In a nearly full store jobs must still be able to end. */
 static enum chassis_frees if_output(const void *command)
 {
-    return ((const struct draco_store_file *)command)->file.output ? CHASSIS_FREES_LATER
+    return ((const struct draco_store_file *)command)->file.output ? CHASSIS_FREES_EVENTUALLY
                                                                    : CHASSIS_FREES_NOTHING;
 }
 

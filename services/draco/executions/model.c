@@ -400,10 +400,15 @@ static int apply_delete(struct replica_change *change, const void *command)
     return 0;
 }
 
-/* A full store gets room only from executions that end. */
 static enum chassis_frees later(const void *command)
 {
     return CHASSIS_FREES_LATER;
+}
+
+/* A full store gets room only from executions that end. Their results take room first. */
+static enum chassis_frees eventually(const void *command)
+{
+    return CHASSIS_FREES_EVENTUALLY;
 }
 
 /* The log can wait for room. What the attempt needs for its end cannot. */
@@ -412,17 +417,17 @@ static enum chassis_frees unless_only_log(const void *command)
     const struct draco_report *c = command;
     bool needed = c->status != 0 || c->deadline_ms != 0 || c->outputs != 0 ||
                   c->result_data.len != 0 || c->validation_errors.n != 0;
-    return c->log.len != 0 && !needed ? CHASSIS_FREES_NOTHING : CHASSIS_FREES_LATER;
+    return c->log.len != 0 && !needed ? CHASSIS_FREES_NOTHING : CHASSIS_FREES_EVENTUALLY;
 }
 
 const struct replica_command draco_execution_commands[] = {
     {&draco_create_layout, apply_create, .result = &draco_execution_layout},
     {&draco_report_layout, draco_apply_report, &draco_execution_layout, .frees = unless_only_log},
-    {&draco_take_layout, draco_apply_take, &draco_taken_layout, .frees = later},
+    {&draco_take_layout, draco_apply_take, &draco_taken_layout, .frees = eventually},
     {&draco_continue_layout, apply_continue, .result = &draco_execution_layout},
     {&draco_cancel_layout, apply_cancel, &draco_execution_layout, .frees = later},
     {&draco_retry_layout, apply_retry, .result = &draco_execution_layout},
-    {&draco_promote_layout, apply_promote, &draco_execution_layout, .frees = later},
+    {&draco_promote_layout, apply_promote, &draco_execution_layout, .frees = eventually},
     {&draco_delete_layout, apply_delete, .frees = later},
     {0},
 };

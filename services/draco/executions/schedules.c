@@ -401,15 +401,21 @@ static int apply_miss(struct replica_change *change, const void *command)
     return 0;
 }
 
-/* In a full store a schedule can still be stopped, and shows why it creates nothing. */
+/* In a full store a schedule can still be stopped. */
 static enum chassis_frees later(const void *command)
 {
     return CHASSIS_FREES_LATER;
 }
 
+/* It also shows why it creates nothing. That repeats, so it must leave the room for deletions. */
+static enum chassis_frees eventually(const void *command)
+{
+    return CHASSIS_FREES_EVENTUALLY;
+}
+
 const struct replica_command draco_schedule_commands[] = {
     {&draco_put_schedule_layout, .apply = apply_put},
     {&draco_change_schedule_layout, apply_change, .frees = later},
-    {&draco_miss_layout, apply_miss, .frees = later},
+    {&draco_miss_layout, apply_miss, .frees = eventually},
     {0},
 };

@@ -57,10 +57,15 @@ COMMAND(delivered)
 COMMAND(report)
 COMMAND(describe)
 
-/* A store that is nearly full still takes deletions, and small records that replace themselves. */
-static enum chassis_frees takes_little(const void *command)
+static enum chassis_frees delete_frees(const void *command)
 {
     return CHASSIS_FREES_LATER;
+}
+
+/* A store that is nearly full still takes small records that replace themselves. */
+static enum chassis_frees takes_little(const void *command)
+{
+    return CHASSIS_FREES_EVENTUALLY;
 }
 
 static enum chassis_frees walk_frees(const void *command)
@@ -70,13 +75,13 @@ static enum chassis_frees walk_frees(const void *command)
 
 static enum chassis_frees load_frees(const void *command)
 {
-    return ((const struct drs_load *)command)->phase == DRS_LOAD_REQUEST ? CHASSIS_FREES_LATER
+    return ((const struct drs_load *)command)->phase == DRS_LOAD_REQUEST ? CHASSIS_FREES_EVENTUALLY
                                                                          : CHASSIS_FREES_NOTHING;
 }
 
 static const struct replica_command commands[] = {
     {&drs_apply_layout, on_apply, .reply_on_worker = true},
-    {&drs_delete_layout, on_delete, .frees = takes_little, .reply_on_worker = true},
+    {&drs_delete_layout, on_delete, .frees = delete_frees, .reply_on_worker = true},
     {&drs_changes_layout, on_changes, .result = &drs_changed_layout},
     {&drs_load_layout, on_load, .frees = load_frees, .reply_on_worker = true},
     {&drs_walk_layout, on_walk, .frees = walk_frees},
@@ -92,6 +97,7 @@ struct drs_machine *drs_machine_new(const struct drs_machine_hooks *hooks)
     struct drs_machine *m = chassis_base_zalloc(sizeof *m);
     m->schema = (struct replica_schema){
         .name = "drasi",
+        .deletion = "dctl queries delete QUERY; dctl sources delete SOURCE",
         .checks_first = true,
         .tables = {&drs_table_meta,      &drs_table_resources,  &drs_table_parts,
                    &drs_table_positions, &drs_table_deliveries, &drs_table_elements,

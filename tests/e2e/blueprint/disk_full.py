@@ -50,10 +50,10 @@ def one_node_refuses_writes_and_recovers(running):
         check(any(write_until_refused(c, written) and
                   status_of(lambda: c.set("small", "x"))[0] == "RESOURCE_EXHAUSTED" for _ in range(5)),
               "small writes are refused as well")
-        check("lower raft.reserve" in error.details(), "a lower reserve is named while it helps")
+        check("deletions are accepted" in error.details(), "deletions are named while they are accepted")
         with open(small.filler, "ab") as filler:
-            filler.write(bytes(shutil.disk_usage(small.path).free - 4 * MIB))
-        wait_for("other advice", lambda: "without raft.reserve" in str(status_of(lambda: c.set("s", "x"))))
+            filler.write(bytes(shutil.disk_usage(small.path).free - MIB))
+        wait_for("other advice", lambda: "deletions are refused" in str(status_of(lambda: c.set("s", "x"))))
         small.free()
         note("100 MB are free again")
         wait_for("a write", lambda: status_of(lambda: c.set("back", "x"))[0] == "OK", 30, every=0.1)

@@ -277,7 +277,7 @@ static struct record_list new_omissions(const struct drs_feed *f)
     return any ? f->omissions : (struct record_list){0};
 }
 
-/* Consensus advises to delete records. But a source's deletions lie behind what does not fit. */
+/* Consensus advises to delete data. But a source's deletions lie behind what does not fit. */
 static int refusal(int rc, const char *what, struct chassis_error *err)
 {
     if (rc == CHASSIS_NO_SPACE && strstr(err->text, "raft.store_size") != NULL) {

@@ -1,0 +1,411 @@
+#!/usr/bin/python3
+"""An operator gets out of a full disk by the text of the error, and loses nothing. Each service fills a
+small disk of its own, alone and as three. Needs the right to mount."""
+import os
+import random
+import re
+import shutil
+import subprocess
+from collections.abc import Callable
+
+import lib  # noqa: F401
+import draco
+import drasi
+from catalysts import PATIENCE, ask, batch, leads
+from e2e import (ALL, VALUE, Client, check, dctl, events_pb, grpc, heavy, kv_pb, main, note, plain,
+                 processes, stored, wait_for)
+from earlier import latest_release
+from small_disk import MIB, Small, private_mounts
+
+PAGE = "docs/guide/full-disk.md"
+FILLS = "it fills a disk"
+
+
+class Nodes:
+    """Nodes of one program, each on a small disk. A subclass knows the data of its service."""
+    PROGRAM = ""
+    WORDS: dict[str, str] = {}  # what the operator puts into the command of the error
+
+    def __init__(self, running, count, mib=64, folder=None, flags=()):
+        directory = running.directory("way-out")
+        self.disks = [running.add(Small(f"{directory}/{n}", (mib + 1) * MIB, MIB)) for n in range(count)]
+        flags = ["--service.limits.wait=0", "--raft.election_timeout=3s", *flags]
+        if count == 1:
+            self.nodes = [running.add(processes.service(self.PROGRAM, flags))]
+        else:
+            self.nodes = running.add(processes.Cluster(count, flags, start=False)).nodes
+        for node, disk in zip(self.nodes, self.disks):
+            node.data = f"{disk.path}/data"
+        self.start(folder)
+        self.endpoint = ",".join(node.address for node in self.nodes)
+        self.client = Client(self.nodes[0].address)
+        running.add(self)
+
+    def remove(self):
+        self.client.close()
+
+    def start(self, folder=None):
+        for node in self.nodes:
+            node.program = os.path.join(folder or "", self.PROGRAM)
+            node.spawn()
+        for node in self.nodes:
+            node.listening().wait_ready(PATIENCE)
+
+    def restart(self, kill=False):
+        """With the programs of this build."""
+        for node in self.nodes:
+            node.kill() if kill else node.stop()
+        self.start()
+
+    def leader(self):
+        def find():
+            return next((n for n in self.nodes if n.metric("chassis_consensus_role") == 3), None)
+        return wait_for("a leader", find, PATIENCE, 0.1)
+
+    def leave_free(self, size, which=None):
+        """Other files grow."""
+        for node, disk in zip(self.nodes, self.disks):
+            if which is None or node in which:
+                with open(disk.filler, "ab") as f:
+                    f.write(bytes(max(0, shutil.disk_usage(disk.path).free - size)))
+
+    def prepare(self):
+        """Stores what the operator wants to keep."""
+
+    def grow(self) -> str:
+        """Adds data that may go. Returns the text of a refusal, or nothing."""
+        raise NotImplementedError
+
+    def write(self) -> str:
+        """The same for a small and ordinary write."""
+        raise NotImplementedError
+
+    def has_all(self) -> bool:
+        raise NotImplementedError
+
+
+def refusal_of(call: Callable[[], object]) -> str:
+    try:
+        call()
+    except grpc.RpcError as error:
+        return f"{error.code().name}: {error.details()}"
+    except processes.Failed as error:
+        return str(error)
+    return ""
+
+
+class Blueprint(Nodes):
+    """Small records, in another order than that of their keys. So deletions free their pages late."""
+    PROGRAM = "blueprint"
+    WORDS = {"PREFIX": "device/ --yes"}
+    dice = random.Random(1)
+
+    def prepare(self):
+        for n in range(20):
+            self.client.set(f"devices/{n}", f"kept {n}")
+
+    def grow(self):
+        request = kv_pb.TxnRequest()
+        for _ in range(128):
+            op = request.success.add().set
+            op.key = f"device/{self.dice.getrandbits(48):012x}"
+            op.value.type_url, op.value.value = VALUE, plain("x" * 200)
+        return refusal_of(lambda: self.client.unary(f"{Client.KV}/Txn", request, kv_pb.TxnResponse, 30))
+
+    def write(self):
+        return refusal_of(lambda: self.client.set("small", "x", seconds=30))
+
+    def has_all(self):
+        found = {key: text for key, (text, _) in self.client.records("device")[0].items()}
+        return found == {f"devices/{n}": f"kept {n}" for n in range(20)}
+
+
+class Catalyst(Nodes):
+    PROGRAM = "catalyst"
+    WORDS = {"STREAM": "bulk"}
+    sent = 0
+
+    def leader(self):
+        return wait_for("a leader", lambda: next(filter(leads, self.nodes), None), PATIENCE, 0.1)
+
+    def publish(self, stream, count, size):
+        def call():
+            request = batch(stream, range(self.sent, self.sent + count), size)
+            self.sent += count
+            answer = self.client.unary("draft.events.v1.EventService/Publish", request,
+                                       events_pb.PublishResponse, 30)
+            if answer.refusals:
+                raise processes.Failed(answer.refusals[0].text)
+        return refusal_of(call)
+
+    def prepare(self):
+        for name in "kept", "bulk", "small":
+            ask(self.endpoint, "streams", "create", name)
+        check(self.publish("kept", 20, 100) == "", "events that are to stay")
+
+    def grow(self):
+        return self.publish("bulk", 4, 50000)
+
+    def write(self):
+        return self.publish("small", 1, 10)
+
+    def has_all(self):
+        return [int(d.event.id) for d in stored(self.client, "kept")] == list(range(20))
+
+
+class Draco(Nodes):
+    """An agent works off a backlog with large results, which goes on while the disk is low."""
+    PROGRAM = "draco"
+    WORDS = {"STATUS": "Succeeded"}
+
+    def __init__(self, running, count, **options):
+        keys = running.directory("keys")
+        draco.make_key(keys)
+        super().__init__(running, count, flags=[f"--draco.keys={keys}"], **options)
+        self.hub = draco.Hub(self.nodes[0], {"connect-timeout-ms": "15000"})
+        self.job, self.other, self.kept, self.taken = {}, {}, {}, []
+
+    def prepare(self):
+        self.job, self.other = self.hub.publish("job"), self.hub.publish("other")
+        self.kept = self.hub.create(self.other)
+        for _ in range(shutil.disk_usage(self.disks[0].path).total // 400000):
+            self.hub.create(self.job)
+
+    def grow(self):
+        def work():
+            self.taken = self.taken or self.hub.take(self.job, waitMs=10000)
+            self.hub.report(self.taken[0], "Succeeded", resultData=f'"{os.urandom(100000).hex()}"')
+            self.taken = []
+        return refusal_of(work)
+
+    def write(self):
+        return refusal_of(lambda: self.hub.create(self.other))
+
+    def has_all(self):
+        return self.hub.get(self.kept)["status"] == "Queued"
+
+
+class Drasi(Nodes):
+    PROGRAM = "drasi"
+    WORDS = {"QUERY": "bulk", "SOURCE": "bulk"}
+    sent = 0
+
+    def push(self, source, count, size):
+        self.sent += count
+        changes = [drasi.node(f"n{n}", "Thing", text="x" * size) for n in range(self.sent - count, self.sent)]
+        return refusal_of(lambda: drasi.Rest(self.nodes[0]).push(source, *changes))
+
+    def prepare(self):
+        rest = drasi.Rest(self.nodes[0])
+        for name in "kept", "bulk", "small":
+            rest.source(name)
+            rest.query(name, "MATCH (t:Thing) RETURN count(t.text) AS n", [name])
+        check(self.push("kept", 20, 100) == "", "elements that are to stay")
+
+    def grow(self):
+        return self.push("bulk", 20, 10000)
+
+    def write(self):
+        return self.push("small", 1, 10)
+
+    def has_all(self):
+        return drasi.Rest(self.nodes[0]).rows("kept") == [{"n": 20}]
+
+
+def fill(nodes, may_hang=False):
+    """Until the data are refused although no garbage is left. In 0.9.0 full followers let a write hang."""
+    def is_refused():
+        text = nodes.grow()
+        if may_hang and re.search("not confirmed|deadline", text, re.I):
+            return True
+        return "nearly full" in text and not re.search("again|takes over|UNAVAILABLE", text)
+    nodes.prepare()
+    wait_for("a full disk", lambda: is_refused() and is_refused(), 300, 0)
+
+
+def follow_the_error(nodes):
+    def find_advice():
+        text = nodes.grow()
+        return "deletions are accepted" in text and text
+    text = wait_for("an error that says what to do", find_advice, 60, 0)
+    note(text)
+    check(re.search(r"[\d.]+ MiB are free.* MiB of live data|no majority has room", text), "it has the facts")
+    check(f"see {PAGE}" in text and os.path.exists(f"{processes.SOURCE}/{PAGE}"), "it names the page")
+    for command in re.search("`(.*)`", text)[1].split("; "):
+        words = re.sub("[A-Z]{2,}", lambda word: nodes.WORDS[word[0]], command).split()
+        done = dctl(nodes.endpoint, *words[1:], seconds=300)
+        check(done.code == 0, f"{' '.join(words)} {done.err}")
+    wait_for("that writes are accepted", lambda: nodes.write() == "", PATIENCE, 0.1)
+    check(all(node.alive() for node in nodes.nodes), "writes are accepted again, and no node has ended")
+    check(nodes.has_all(), "the other data are whole")
+    nodes.restart(kill=True)
+    wait_for("that writes are accepted after kill -9", lambda: nodes.write() == "", PATIENCE, 0.1)
+    check(nodes.has_all(), "also after kill -9")
+
+
+def get_out(running, kind, count):
+    nodes = kind(running, count)
+    fill(nodes)
+    follow_the_error(nodes)
+
+
+def get_out_after_upgrade(running, kind, count):
+    nodes = kind(running, count, mib=128, folder=latest_release())
+    fill(nodes, may_hang=True)
+    if kind is Blueprint:  # as if a release before 0.9.0 had gone on
+        nodes.leave_free(10 * MIB)
+    nodes.restart()
+    follow_the_error(nodes)
+
+
+@heavy(FILLS)
+def blueprint_alone(running):
+    nodes = Blueprint(running, 1, mib=128)
+    fill(nodes)
+    nodes.leave_free(8 * MIB)
+    wait_for("a full disk", lambda: "8.0 MiB are free" in nodes.write(), every=0.1)
+    backup = dctl(nodes.endpoint, "cluster", "backup", f"{running.directory('backup')}/file")
+    check(re.search(r"lacks \d{8} bytes", backup.err), f"a backup names what it lacks: {backup.err}")
+    follow_the_error(nodes)
+
+
+@heavy(FILLS)
+def blueprint_as_three(running):
+    get_out(running, Blueprint, 3)
+
+
+@heavy(FILLS)
+def catalyst_alone(running):
+    get_out(running, Catalyst, 1)
+
+
+@heavy(FILLS)
+def catalyst_as_three(running):
+    get_out(running, Catalyst, 3)
+
+
+@heavy(FILLS)
+def draco_alone(running):
+    get_out(running, Draco, 1)
+
+
+@heavy(FILLS)
+def draco_as_three(running):
+    get_out(running, Draco, 3)
+
+
+@heavy(FILLS)
+def drasi_alone(running):
+    get_out(running, Drasi, 1)
+
+
+@heavy(FILLS)
+def drasi_as_three(running):
+    get_out(running, Drasi, 3)
+
+
+@heavy("it builds the latest release")
+def blueprint_and_draco_that_the_latest_release_has_filled(running):
+    get_out_after_upgrade(running, Blueprint, 1)
+    get_out_after_upgrade(running, Draco, 1)
+
+
+@heavy("it builds the latest release")
+def all_that_the_latest_release_has_filled(running):
+    for kind, count in (Draco, 3), (Drasi, 1), (Drasi, 3), (Blueprint, 3), (Catalyst, 1), (Catalyst, 3):
+        note(f"{count} of {kind.PROGRAM}")
+        get_out_after_upgrade(running, kind, count)
+
+
+def an_emptied_store_gives_its_room_back(running):
+    nodes = Blueprint(running, 1)
+    nodes.prepare()
+    for n in range(25):
+        nodes.client.set(f"device/{n}", "x" * 500000)
+    for n in range(25):
+        nodes.client.delete(f"device/{n}")
+    file = f"{nodes.nodes[0].data}/consensus/store/data.mdb"
+    check(os.stat(file).st_blocks * 512 > 11 * MIB, "the file of the store keeps its size")
+    disk, others = nodes.disks[0], 46 * MIB
+
+    def grow_other_files():
+        free = shutil.disk_usage(disk.path).free
+        with open(disk.filler, "ab") as f:
+            f.write(bytes(max(0, min(others - f.tell(), free - 5 * MIB))))
+            return f.tell() == others
+    wait_for("that the node leaves 46 of 65 MiB to other files", grow_other_files, 60, 0.1)
+    wait_for("that writes are accepted", lambda: nodes.write() == "", every=0.1)
+    check(os.stat(file).st_blocks * 512 < 9 * MIB, "the file has given its room back")
+    nodes.restart()
+    check(nodes.has_all() and "rebuilt" not in nodes.nodes[0].output(), "the file opens whole")
+    nodes.nodes[0].stop()
+    processes.rmtree(os.path.dirname(file))  # as after a power loss
+    nodes.start()
+    check(nodes.has_all(), "a rebuild does not need the former room of the store")
+
+
+def refused_by_full_followers(running, kind):
+    nodes = kind(running, 3)
+    nodes.prepare()
+    leader = nodes.leader()
+    followers = [node for node in nodes.nodes if node is not leader]
+    nodes.client.close()
+    nodes.client = Client(leader.address)
+    nodes.leave_free(384 << 10, followers)
+    names = " and ".join(f"'{node.name}'" for node in followers)
+    names = f"no majority has room: the disk is nearly full on {names}"
+    first = wait_for("a refusal", nodes.write)
+    check(names in first, f"the first refusal names the nodes: {first}")
+    wait_for("a definite refusal", lambda: (text := nodes.write()) and "not confirmed" not in text)
+    check(names in nodes.write(), "so do the next")
+    return nodes, leader, names
+
+
+def two_full_followers_are_named(running):
+    nodes, leader, names = refused_by_full_followers(running, Blueprint)
+    text = nodes.write()
+    check(text.startswith("RESOURCE_EXHAUSTED") and "deletions are refused too" in text, text)
+    wait_for("the leader's check", lambda: names in processes.http(leader.url("/readyz"))[2].decode())
+    check(names in leader.output(), "the leader's check and its log name them")
+    for disk in nodes.disks:
+        disk.free()
+    wait_for("that writes are accepted", lambda: nodes.write() == "", every=0.1)
+    check(nodes.has_all(), "with room, all goes on")
+
+
+def two_full_followers_of_catalyst_are_named(running):
+    refused_by_full_followers(running, Catalyst)
+
+
+@heavy(FILLS)
+def two_full_followers_still_store_deletions(running):
+    nodes = Blueprint(running, 3, mib=128)
+    nodes.prepare()
+    for _ in range(200):
+        nodes.grow()
+    leader = nodes.leader()
+    nodes.leave_free(7 * MIB, [node for node in nodes.nodes if node is not leader])
+    follow_the_error(nodes)
+
+
+def the_folder_moves_to_a_larger_disk(running):
+    """The last step of the page."""
+    nodes = Blueprint(running, 1)
+    nodes.prepare()
+    nodes.leave_free(384 << 10)
+    wait_for("the end of deletions", lambda: "deletions are refused too" in nodes.write(), every=0.1)
+    node, larger = nodes.nodes[0], running.directory("larger")
+    node.stop()
+    subprocess.run(["cp", "-a", f"{node.data}/.", larger], check=True)
+    node.data = larger
+    nodes.start()
+    wait_for("that writes are accepted", lambda: nodes.write() == "", every=0.1)
+    check(nodes.has_all(), "the data are whole")
+
+
+private_mounts()
+main(blueprint_alone, blueprint_as_three, catalyst_alone, catalyst_as_three, draco_alone, draco_as_three,
+     drasi_alone, drasi_as_three, blueprint_and_draco_that_the_latest_release_has_filled,
+     an_emptied_store_gives_its_room_back, two_full_followers_are_named,
+     two_full_followers_of_catalyst_are_named, two_full_followers_still_store_deletions,
+     the_folder_moves_to_a_larger_disk, *[all_that_the_latest_release_has_filled] * ALL)
