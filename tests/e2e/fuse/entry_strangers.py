@@ -190,8 +190,10 @@ def those_who_may_are_served(running):
     offers = [plain.ask("/", [("Connection", "upgrade"), ("Upgrade", name)]) for name in ("SPDY/3.1", "h2c")]
     check(offers == [differs(haproxy=101, envoy=200), 200], f"other offers are served: {offers}")
     site.door.add({"name": "any"})
-    for host in ("a.test:80", "a.test.", "a.test:", "[::1]:80", "10.0.0.1:80,10.0.0.2:80", "x_y"):
+    for host in ("a.test:80", "a.test.", "a.test:", "[::1]:80", "10.0.0.1:80", "x_y"):
         check(plain.ask("/", host=host) == 200, f"the host {host} is valid")
+    check(site.door.explain("/", host="10.0.0.1:80,10.0.0.2:80")["winner"] == "any",
+          "Fuse accepts gRPC's list of addresses too, which HAProxy 3.0 does not")
     check(plain.ask("/", host="a.test:x") == 400
           and "port" in site.door.explain("/", host="a.test:x")["refusal"],
           "explain refuses an invalid one too")
