@@ -3,6 +3,7 @@
  * (a newer version excepted, which is refused before). */
 #include "base/assert.h"
 #include "blueprint/key_value/model.h"
+#include "blueprint/key_value/prefix.h"
 #include "blueprint/service_discovery/model.h"
 #include "unit/replica/array_store.h"
 
@@ -17,7 +18,8 @@ static const struct record_layout *const layouts[] = {
     &bp_sd_change_result_layout, &bp_sd_process_layout,    &bp_sd_transition_layout,
     &bp_sd_nonce_layout,         &bp_sd_key_layout,        &bp_sd_heartbeats_layout,
     &bp_sd_ask_last_seen_layout, &bp_sd_last_seen_layout,  &bp_sd_set_probed_layout,
-    &bp_sd_lose_host_layout,     &bp_sd_silences_layout,
+    &bp_sd_lose_host_layout,     &bp_sd_silences_layout,   &bp_kv_delete_prefix_layout,
+    &bp_kv_batch_layout,
 };
 
 union any_message {
