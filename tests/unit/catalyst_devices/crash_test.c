@@ -24,9 +24,14 @@ static void on_added(void *data, int status, const struct chassis_error *err)
 
 static void open_and_add(void *data)
 {
-    struct cat_devices_options options = {
-        w.broker,  w.groups, w.rig.options.owner, chassis_log_module("devices"), no_filter,
-        has_rules, NULL};
+    struct cat_devices_options options = {w.broker,
+                                          w.groups,
+                                          w.rig.options.owner,
+                                          chassis_log_module("devices"),
+                                          no_filter,
+                                          has_rules,
+                                          NULL,
+                                          NULL};
     assert_int_equal(cat_devices_open(&options, &all, NULL), 0);
     if (all->n == 0) {
         cat_device_add(all, "d", "", on_added, NULL);
