@@ -1,4 +1,4 @@
-/* Epochs tell apart events that had the same sequence (docs/adr/048-epochs-of-streams.md).
+/* Epochs tell apart events that had the same sequence (docs/internals/replicated-streams.md).
  *
  * A stream begins an epoch at its first append after each start. Its row lists the epochs, each
  * with its first sequence. An id is the time in milliseconds, then random bits, so ids rise.
