@@ -1,5 +1,5 @@
 /* raft.join: auto. A node without usable data founds its cluster, joins it, replaces its former member,
- * or waits. docs/internals/joining.md explains the steps, and rules.h decides.
+ * or waits. docs/internals/members.md explains the steps, and rules.h decides.
  */
 #ifndef CHASSIS_RUNTIME_REPAIR_AUTO_JOIN_H
 #define CHASSIS_RUNTIME_REPAIR_AUTO_JOIN_H

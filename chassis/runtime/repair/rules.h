@@ -1,5 +1,5 @@
 /* What a node with raft.join: auto does while it is no member: pure functions over what it knows of
- * itself, and over the answers of the other nodes to Status. docs/internals/joining.md has the rules.
+ * itself, and over the answers of the other nodes to Status. docs/internals/members.md has the rules.
  */
 #ifndef CHASSIS_RUNTIME_REPAIR_RULES_H
 #define CHASSIS_RUNTIME_REPAIR_RULES_H
