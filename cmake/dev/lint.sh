@@ -20,7 +20,8 @@ python_sources() { git ls-files '*.py' 'tests/bench/*/run'; }
 lint_python() {
     local failed=0 file
     python_sources | xargs flake8 || failed=1
-    for file in tests/lint/*.py tests/lib/{changed,coverage_report,register,report,scheduler}.py tests/bench/*/run examples/*/*.py; do
+    for file in tests/lint/*.py tests/lib/{changed,coverage_report,register,report,scheduler}.py tests/bench/*/run examples/*/*.py \
+        docs/site/*.py; do
         mypy "$file" >build/mypy.log 2>&1 || { cat build/mypy.log && failed=1; }
     done
     return $failed

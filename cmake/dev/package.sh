@@ -8,12 +8,12 @@ package_dir=$root/build/package
 package_build() {
     local copy=$package_dir/draft log=$package_dir/build.log
     need_debian "building the packages"
-    deps_install build package
+    deps_install build docs package
     mkdir -p "$copy"
     rm -f "$package_dir"/*.{deb,changes,buildinfo}
     find "$copy" -mindepth 1 -maxdepth 1 ! -name obj -exec rm -rf {} +
     cp -a "$root"/{LICENSE,NOTICE,debian} "$copy"
-    ln -s "$root"/{CMakeLists.txt,chassis,cmake,examples,monitoring,proto,services,tools} "$copy"
+    ln -s "$root"/{CMakeLists.txt,chassis,cmake,docs,examples,monitoring,proto,services,tools} "$copy"
     say "building the packages (log: ${log#"$root"/})"
     (cd "$copy" && CMAKE_C_COMPILER_LAUNCHER=ccache DRAFT_RAFT_ROOT=$(raft_prefix) \
         dpkg-buildpackage --build=binary --no-sign --no-pre-clean --jobs="$jobs" \

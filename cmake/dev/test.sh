@@ -83,6 +83,7 @@ quick_test() {
         deps_install build test
         build release
         chosen=$(tests/lib/changed.py build/release "${changed[@]}") # new packages bring new tests
+        [[ $(ctest --test-dir build/release -N -I "0,0,0,$chosen") != *e2e/manual_page* ]] || packages_install docs
     fi
     say "release: the quick tests"
     run_tests release -L '^quick$' --reuse
@@ -151,7 +152,7 @@ test_in_each() {
 }
 
 cmd_test() {
-    local presets=(release) special='' pattern='' foreign=0 kind='' groups=(build test)
+    local presets=(release) special='' pattern='' foreign=0 kind='' groups=(build test docs)
     export DRAFT_ALL=0     # 1: the long form of the tests that have one
     export DRAFT_REBUILD=0 # 1: also the tests that build all of Draft once more
     unset DRAFT_FOREIGN

@@ -73,6 +73,7 @@ TESTS_OF = {
     r"proto/envoy/": r"xds_protos|^fuse/(xds|fuse_resources)",
     r"examples/": r"example_shop|shop_guide|realworld|wall_page|unit/(bank|depot)_test",
     r"docs/guide/": r"_guide",
+    r"docs/site/": r"manual_page",
     r"dev$|cmake/dev/|\.ci/": r"harness/dev_",
 }
 

@@ -6,7 +6,7 @@ export default [
   js.configs.recommended,
   { files: ["**/*.mjs"], languageOptions: { globals: globals.node } },
   {
-    files: ["**/web/**/*.js", "**/login/*.js", "**/console_*.mjs", "**/*_page.test.mjs", "**/browser.mjs"],
+    files: ["**/web/**/*.js", "**/login/*.js", "**/site/assets/*.js", "**/console_*.mjs", "**/*_page.test.mjs", "**/browser.mjs"],
     languageOptions: { globals: globals.browser },
     rules: {
       "no-restricted-properties": ["error", ...["innerHTML", "outerHTML", "insertAdjacentHTML"].map((property) =>

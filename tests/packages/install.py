@@ -16,7 +16,7 @@ PLATFORM = [*UNITS.split(), "dctl"]
 ALL = [*PLATFORM, "draft-draco", "draft-drasi", "draft-catalyst-engines", "draft-small", "libchassis-dev",
        "draft-catalyst-mqtt",
        "draft-sql-sqlite", "draft-sql-postgres", "draft-cache-redis", "draft-console", "draft-monitoring",
-       "draft-drasi-sources", "draft-broker-kafka"]
+       "draft-drasi-sources", "draft-broker-kafka", "draft-doc"]
 TEXTS = ["100%", "%h", "$HOME", "${HOME}", "$$", "a 'b' \"c\"", "one\nUser=root", "end\\", ";", "", " ä\t#"]
 
 
@@ -214,6 +214,13 @@ def small(c):
     check(c.succeeds("dctl probe --wait 60s http://127.0.0.1:18080/readyz"), "HAProxy is back")
 
 
+def manual(c):
+    install(c, ["draft-doc"])
+    check(c.succeeds("cd /usr/share/doc/draft-doc; grep -q 'Nodes that differ' docs/guide/recovery.md "
+                     "&& ls html/index.html html/search/search_index.js"), "the manual is there")
+    check(c.sh("find /usr/share/doc/draft-doc -xtype l") == "", "and so are its scripts and fonts")
+
+
 def second_boot(c):
     data_is_kept(c)
     called_by_name(c)
@@ -239,7 +246,7 @@ def purge(c):
 
 def main(tar, folder):
     boots = [[platform, own_service, units_do_what_dctl_run_does, haproxy_in_the_unit_of_fuse,
-              haproxy_of_a_failed_fuse, extensions_and_queries, joins_a_centre, upgrade, small],
+              haproxy_of_a_failed_fuse, extensions_and_queries, joins_a_centre, upgrade, small, manual],
              [second_boot, removal, purge]]
     with unpacked(tar) as c:
         (c.root / "debs").mkdir()

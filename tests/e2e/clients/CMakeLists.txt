@@ -1,8 +1,9 @@
 # Foreign clients: each file is one test.
-foreach(name fetch grpc_js pushback connect buf_curl catalyst cloudevents xds_protos draco_page drasi_page wall_page)
+foreach(name fetch grpc_js pushback connect buf_curl catalyst cloudevents xds_protos draco_page drasi_page wall_page
+        manual_page)
     chassis_script_test(NAME ${name} KIND e2e COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${name}.test.mjs)
 endforeach()
-set_property(TEST e2e/draco_page e2e/drasi_page e2e/wall_page PROPERTY PROCESSORS 2) # Chromium
+set_property(TEST e2e/draco_page e2e/drasi_page e2e/wall_page e2e/manual_page PROPERTY PROCESSORS 2) # Chromium
 chassis_script_test(NAME console_page KIND e2e TIMEOUT 900
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh console_page.test.mjs)
 set_property(TEST e2e/console_page PROPERTY PROCESSORS 4) # Chromium, and many flows
