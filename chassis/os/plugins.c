@@ -2,8 +2,11 @@
 
 #include <dlfcn.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "base/assert.h"
 
 int chassis_os_plugin_directory(const char *configured, const char *key, char out[PATH_MAX],
                                 struct chassis_error *err)
@@ -27,10 +30,34 @@ int chassis_os_plugin_directory(const char *configured, const char *key, char ou
     return 0;
 }
 
+/* Replaces a bare name by its path, if the program's own search finds it. AddressSanitizer calls
+ * dlopen from its library, and so loses the program's run path. */
+static const char *search_run_path(const char *name, char path[PATH_MAX])
+{
+#ifdef __GLIBC__
+    Dl_serinfo size;
+    void *program = strchr(name, '/') == NULL ? dlopen(NULL, RTLD_LAZY) : NULL;
+    if (program == NULL || dlinfo(program, RTLD_DI_SERINFOSIZE, &size) != 0) {
+        return name;
+    }
+    Dl_serinfo *search = chassis_base_alloc(size.dls_size);
+    *search = size;
+    unsigned n = dlinfo(program, RTLD_DI_SERINFO, search) == 0 ? search->dls_cnt : 0;
+    const Dl_serpath *directories = search->dls_serpath;
+    for (unsigned i = 0; i < n && name != path; i++) {
+        snprintf(path, PATH_MAX, "%s/%s", directories[i].dls_name, name);
+        name = access(path, F_OK) == 0 ? path : name;
+    }
+    free(search);
+#endif
+    return name;
+}
+
 int chassis_os_plugin_load(const char *path, const char *entry, void **ret_entry,
                            struct chassis_error *err)
 {
-    void *object = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    char found[PATH_MAX];
+    void *object = dlopen(search_run_path(path, found), RTLD_NOW | RTLD_LOCAL);
     if (object == NULL) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND, "%s", dlerror());
     }
