@@ -4,6 +4,7 @@
 # Proto.cmake, also for PREFIX, IMPORTS and ALLOW_UNCHECKED_RULES). The version is that of the CMake project. LIBS are libraries. Works inside the tree and, as part of the package "chassis", outside.
 # n.openapi.json in the build folder describes the services of PROTOS.
 # SHORT_NAMES defines CHASSIS_SHORT_NAMES for SOURCES and TESTS: see <chassis/short_names.h>.
+# STRICT makes errors of wrong types and dangling pointers, and warns of an ignored status: see <chassis/strict.h>.
 # TESTS files… are tests with <chassis/test.h>. They become the program n_test.
 # MIGRATIONS dir holds the migrations of its SQL databases.
 # FOLDERS dirs… are served by chassis_with_folder under these names, and `dctl release` packs them.
@@ -44,8 +45,35 @@ function(_chassis_find_fast_linker ret_option)
     endforeach()
 endfunction()
 
+# Adds those of the options that this compiler has. `contracts` are the libraries that the target links.
+function(_chassis_make_strict target contracts)
+    include(CheckCompilerFlag)
+    set(CMAKE_REQUIRED_QUIET TRUE)
+    target_compile_definitions(${target} PRIVATE CHASSIS_STRICT)
+    foreach(warning incompatible-pointer-types int-conversion implicit-function-declaration return-type
+            dangling-pointer)
+        string(MAKE_C_IDENTIFIER CHASSIS_HAS_${warning} has)
+        check_compiler_flag(C -Werror=${warning} ${has})
+        if(${has})
+            target_compile_options(${target} PRIVATE $<$<COMPILE_LANGUAGE:C>:-Werror=${warning}>)
+        endif()
+    endforeach()
+    target_compile_options(${target} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:-Werror=return-type>)
+    # clang names a wrong enum in a literal only if neither macro comes from a system header.
+    set(headers chassis/)
+    foreach(contract IN LISTS contracts)
+        if(TARGET ${contract})
+            get_property(protos TARGET ${contract} PROPERTY CHASSIS_PROTOS)
+            list(TRANSFORM protos REPLACE "[.]proto$" .chassis.h)
+            list(APPEND headers ${protos})
+        endif()
+    endforeach()
+    list(TRANSFORM headers PREPEND --no-system-header-prefix=)
+    target_compile_options(${target} PRIVATE "$<$<COMPILE_LANG_AND_ID:C,Clang>:${headers}>")
+endfunction()
+
 function(chassis_service)
-    cmake_parse_arguments(ARG "ALLOW_UNCHECKED_RULES;SHORT_NAMES" "NAME;PREFIX;MIGRATIONS"
+    cmake_parse_arguments(ARG "ALLOW_UNCHECKED_RULES;SHORT_NAMES;STRICT" "NAME;PREFIX;MIGRATIONS"
         "SOURCES;PROTOS;IMPORTS;LIBS;TESTS;PLUGINS;FOLDERS" ${ARGN})
     if(NOT ARG_NAME OR NOT ARG_SOURCES OR ARG_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR
@@ -82,12 +110,18 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
             OPENAPI ${ARG_NAME} ${allow} IMPORTS ${ARG_IMPORTS} LIBS ${ARG_LIBS})
         target_link_libraries(${ARG_NAME} PRIVATE ${ARG_NAME}_proto)
     endif()
+    if(ARG_STRICT)
+        _chassis_make_strict(${ARG_NAME} "${ARG_NAME}_proto;${ARG_LIBS}")
+    endif()
     if(DRAFT_TREE)
         target_link_libraries(${ARG_NAME} PRIVATE draft_options)
     else()
         # For the stack of a crash. With DWARF 5, addr2line 2.40 can name the wrong file.
         target_compile_options(${ARG_NAME} PRIVATE -funwind-tables
             $<$<CONFIG:Debug,RelWithDebInfo>:-gdwarf-4>)
+        # No check can see that a block has ended, or a function that was inlined. So their variables stay.
+        target_compile_options(${ARG_NAME} PRIVATE
+            $<$<OR:$<COMPILE_LANG_AND_ID:C,GNU>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-fstack-reuse=none>)
         _chassis_find_fast_linker(linker)
         target_link_options(${ARG_NAME} PRIVATE -Wl,--build-id ${linker})
     endif()

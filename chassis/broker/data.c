@@ -1,16 +1,16 @@
-/* Messages as the data of events. */
-#include <chassis/plugin/broker.h>
+#include "broker/data.h"
 
 #include "base/default_arena.h"
 #include "base/view.h"
+#include "proto/json_print.h"
 #include "proto/message.h"
 
-int chassis_event_set(struct chassis_event *event, const void *message, struct chassis_arena *arena,
-                      struct chassis_error *err)
+int broker_set_data(struct chassis_event *event, const void *message, struct dead_stack dead,
+                    struct chassis_arena *arena, struct chassis_error *err)
 {
     CHASSIS_TRY(arena_use_default(&arena, err));
     struct chassis_buf json = {0};
-    int rc = chassis_to_json(message, &json, err);
+    int rc = json_print_outgoing(message, dead, &json, err);
     char *copy = rc == 0 ? chassis_arena_strndup(arena, json.data, json.len) : NULL;
     if (copy != NULL) {
         event->data = chassis_view(copy, json.len);
@@ -21,6 +21,12 @@ int chassis_event_set(struct chassis_event *event, const void *message, struct c
     }
     chassis_buf_fini(&json);
     return rc;
+}
+
+TAKES_DEAD_STACK int chassis_event_set(struct chassis_event *event, const void *message,
+                                       struct chassis_arena *arena, struct chassis_error *err)
+{
+    return broker_set_data(event, message, DEAD_STACK(), arena, err);
 }
 
 /* Whether a media type is "…/format", "…/x-format" or "…+format", with any parameters. */

@@ -6,6 +6,7 @@
 #include <chassis/log.h>
 
 #include "base/assert.h"
+#include "base/scope.h"
 #include "base/utf8.h"
 #include "os/os.h"
 #include "rpc/child.h"
@@ -141,6 +142,8 @@ int broker_run_handler(const struct chassis_event *event, const char *group,
         .data = data});
     rpc_span_set_state(call, chassis_event_attribute(event, "tracestate"));
     struct chassis_call *before = chassis_current_swap(call);
+    struct scope scope;
+    scope_begin(&scope, true);
     struct chassis_event given = *event;
     given.group = chassis_view_str(group != NULL ? group : "");
     struct handler_run run;
@@ -155,6 +158,7 @@ int broker_run_handler(const struct chassis_event *event, const char *group,
         handler_stats_fail(stats, now_ns, chassis_status_text(rc), chassis_call_trace_id(call),
                            rpc_children_blame(call, rc));
     }
+    scope_end(&scope);
     chassis_current_swap(before);
     struct chassis_span *span = rpc_span_if_kept(call, rc);
     if (span != NULL) {

@@ -1,4 +1,4 @@
-chassis_module(NAME cache LAYER 4 SOURCES cache.c connection.c lru.c messages.c redis.c url.c
+chassis_module(NAME cache LAYER 4 SOURCES cache.c connection.c lru.c messages.c redis.c redis_keys.c url.c
     DEPS base log metrics os proto net rpc)
 
 pkg_check_modules(DRAFT_HIREDIS QUIET IMPORTED_TARGET hiredis)

@@ -41,6 +41,7 @@ struct load {
     struct chassis_table_link link;
     struct chassis_cache *cache;
     struct chassis_view key; /* the loader's; only used while `listed` */
+    uint32_t type;
     pthread_t loader;
     bool listed; /* else its key has changed since it began, or it is done */
     bool done;
@@ -112,11 +113,11 @@ static bool set_in_memory(struct chassis_cache *cache, struct cache_key key,
 static bool take_lease(const struct get *g, struct load *l)
 {
     uint64_t lease = 0;
-    enum cache_found found = cache_redis_lease(g->cache->redis, g->key.bytes, &l->value, &lease);
+    enum cache_found found = cache_redis_lease(g->cache->redis, g->key, &l->value, &lease);
     pthread_mutex_lock(&g->cache->lock);
     l->lease = lease;
     pthread_mutex_unlock(&g->cache->lock);
-    return found != CACHE_HIT;
+    return found != CACHE_HIT; /* a misfit gives no lease, so it stays */
 }
 
 static int run_load(const struct get *g, struct load *l, bool ask_redis)
@@ -129,7 +130,7 @@ static int run_load(const struct get *g, struct load *l, bool ask_redis)
     struct chassis_view value = chassis_buf_view(&l->value);
     if (l->lease != 0) {
         bool store = rc == 0 && value.len <= CACHE_VALUE_MAX;
-        cache_redis_release(cache->redis, g->key.bytes, l->lease, store ? &value : NULL, g->ttl_ms);
+        cache_redis_release(cache->redis, g->key, l->lease, store ? &value : NULL, g->ttl_ms);
     }
     if (rc == 0) {
         chassis_buf_append_view(g->value, value);
@@ -208,7 +209,7 @@ static int await_load(const struct get *g, struct load *l, uint64_t until_ns)
 static int check_lease(const struct get *g, struct load *l, uint64_t lease)
 {
     uint64_t now_held = lease;
-    if (cache_redis_lease(g->cache->redis, g->key.bytes, g->value, &now_held) == CACHE_HIT) {
+    if (cache_redis_lease(g->cache->redis, g->key, g->value, &now_held) == CACHE_HIT) {
         chassis_counter_add(g->cache->hits, 1);
         return 0;
     }
@@ -242,11 +243,15 @@ static int try_get(const struct get *g, uint64_t until_ns)
 {
     struct chassis_cache *cache = g->cache;
     enum cache_found found =
-        cache->redis != NULL ? cache_redis_get(cache->redis, g->key.bytes, g->value) : CACHE_MISS;
+        cache->redis != NULL ? cache_redis_get(cache->redis, g->key, g->value) : CACHE_MISS;
     pthread_mutex_lock(&cache->lock);
-    if (cache->redis == NULL &&
-        cache_lru_get(&cache->lru, g->key, chassis_os_monotonic_ns(), g->value)) {
-        found = CACHE_HIT;
+    if (cache->redis == NULL) {
+        found = cache_lru_get(&cache->lru, g->key, chassis_os_monotonic_ns(), g->value);
+    }
+    struct load *l = found != CACHE_HIT && g->load != NULL ? find_load(cache, g->key) : NULL;
+    if (found == CACHE_MISFIT || (l != NULL && cache_types_differ(l->type, g->key.type))) {
+        pthread_mutex_unlock(&cache->lock);
+        return CACHE_OTHER_TYPE;
     }
     if (found == CACHE_HIT || g->load == NULL) {
         pthread_mutex_unlock(&cache->lock);
@@ -255,7 +260,6 @@ static int try_get(const struct get *g, uint64_t until_ns)
                                   : chassis_error_set(g->err, CHASSIS_NOT_FOUND,
                                                       "cache '%s' has no such key", cache->name);
     }
-    struct load *l = find_load(cache, g->key);
     if (l != NULL) {
         uint64_t lease = found != CACHE_FAILED ? l->lease : 0;
         l->users++;
@@ -265,6 +269,7 @@ static int try_get(const struct get *g, uint64_t until_ns)
     l = chassis_base_zalloc(sizeof *l);
     l->cache = cache;
     l->key = g->key.bytes;
+    l->type = g->key.type;
     l->loader = pthread_self();
     l->listed = true;
     l->users = 1;
@@ -278,7 +283,8 @@ static int check_use(const struct chassis_cache *cache, size_t key_len, bool loa
                      struct chassis_error *err)
 {
     if (cache == NULL || !cache->open) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+        return chassis_error_set(err,
+                                 cache == NULL ? CHASSIS_INTERNAL : CHASSIS_FAILED_PRECONDITION,
                                  "the cache is not open: add it with chassis_cache before "
                                  "chassis_run, and use it from the runners on");
     }
@@ -296,23 +302,31 @@ static struct cache_key key_of(const struct chassis_cache *cache, struct chassis
 {
     uint64_t hash[2];
     chassis_siphash(cache->hash_key, &bytes, 1, hash);
-    return (struct cache_key){bytes, (uint32_t)hash[0]};
+    return (struct cache_key){.bytes = bytes, .hash = (uint32_t)hash[0]};
 }
 
-int chassis_cache_get(struct chassis_cache *cache, struct chassis_view key, uint64_t ttl_ms,
-                      chassis_cache_load_fn load, void *data, struct chassis_buf *ret_value,
-                      struct chassis_error *err)
+int cache_get_typed(struct chassis_cache *cache, struct chassis_view key, uint32_t type,
+                    uint64_t ttl_ms, chassis_cache_load_fn load, void *data,
+                    struct chassis_buf *ret_value, struct chassis_error *err)
 {
     int rc = check_use(cache, key.len, load != NULL, err);
     if (rc != 0) {
         return rc;
     }
     struct get g = {cache, key_of(cache, key), MIN(ttl_ms, TTL_MS_MAX), load, data, ret_value, err};
+    g.key.type = type;
     uint64_t until_ns = chassis_os_monotonic_ns() + WAIT_MS_MAX * CHASSIS_NS_PER_MS;
     do {
         rc = try_get(&g, until_ns);
     } while (rc == AGAIN);
     return rc;
+}
+
+int chassis_cache_get(struct chassis_cache *cache, struct chassis_view key, uint64_t ttl_ms,
+                      chassis_cache_load_fn load, void *data, struct chassis_buf *ret_value,
+                      struct chassis_error *err)
+{
+    return cache_get_typed(cache, key, 0, ttl_ms, load, data, ret_value, err);
 }
 
 /* `value` NULL deletes. */

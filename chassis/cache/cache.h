@@ -25,6 +25,14 @@ struct cache_options {
     const char *plugin; /* the path of CACHE_PLUGIN_FILE */
 };
 
+/* Beside 0 and the statuses: the value was stored for another type. */
+enum { CACHE_OTHER_TYPE = 2 };
+/* chassis_cache_get for a value of `type`, a hash that is not 0. A value that was stored without a type
+ * fits any. */
+int cache_get_typed(struct chassis_cache *cache, struct chassis_view key, uint32_t type,
+                    uint64_t ttl_ms, chassis_cache_load_fn load, void *data,
+                    struct chassis_buf *ret_value, struct chassis_error *err);
+
 struct chassis_cache *cache_new(const char *name);
 /* Does not connect yet. CHASSIS_CONFIG for a bad URL, file or plugin. */
 int cache_open(struct chassis_cache *cache, const struct cache_options *options,

@@ -8,7 +8,8 @@ struct entry {
     struct chassis_table_link link;
     struct chassis_list used;
     uint64_t expires_ns;
-    size_t key_len, value_len;
+    uint32_t key_len, type;
+    size_t value_len;
     uint8_t bytes[]; /* key and value */
 };
 
@@ -48,21 +49,24 @@ static void drop(struct cache_lru *lru, struct entry *e)
     free(e);
 }
 
-bool cache_lru_get(struct cache_lru *lru, struct cache_key key, uint64_t now_ns,
-                   struct chassis_buf *ret_value)
+enum cache_found cache_lru_get(struct cache_lru *lru, struct cache_key key, uint64_t now_ns,
+                               struct chassis_buf *ret_value)
 {
     struct entry *e = find(lru, key);
     if (e == NULL) {
-        return false;
+        return CACHE_MISS;
     }
     if (now_ns >= e->expires_ns) {
         drop(lru, e);
-        return false;
+        return CACHE_MISS;
+    }
+    if (cache_types_differ(key.type, e->type)) {
+        return CACHE_MISFIT;
     }
     chassis_list_remove(&e->used);
     chassis_list_append(&lru->used, &e->used);
     chassis_buf_append(ret_value, e->bytes + e->key_len, e->value_len);
-    return true;
+    return CACHE_HIT;
 }
 
 void cache_lru_delete(struct cache_lru *lru, struct cache_key key)
@@ -89,7 +93,8 @@ bool cache_lru_set(struct cache_lru *lru, struct cache_key key, struct chassis_v
     }
     struct entry *e = chassis_base_alloc(sizeof *e + key.bytes.len + value.len);
     e->expires_ns = expires_ns;
-    e->key_len = key.bytes.len;
+    e->key_len = (uint32_t)key.bytes.len;
+    e->type = key.type;
     e->value_len = value.len;
     if (key.bytes.len != 0) {
         memcpy(e->bytes, key.bytes.data, key.bytes.len);

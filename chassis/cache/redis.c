@@ -16,6 +16,7 @@
 #include "base/prng.h"
 #include "base/view.h"
 #include "cache/connection.h"
+#include "cache/redis_keys.h"
 #include "os/os.h"
 #include "os/plugins.h"
 
@@ -197,18 +198,6 @@ static void close_idle(struct cache_redis *r)
 
 /* ---- deletions that failed ---- */
 
-/* The keys in Redis of the value and of its lease. The first is the end of the second. */
-static void name_keys(const struct cache_redis *r, struct chassis_view key,
-                      struct chassis_arena *arena, struct chassis_view ret_keys[2])
-{
-    static const char lease[] = "draft-lease:";
-    struct chassis_buf both = {0};
-    chassis_buf_printf(&both, "%s%s:", lease, r->name);
-    chassis_buf_append_view(&both, key);
-    ret_keys[1] = chassis_arena_take(arena, &both);
-    ret_keys[0] = chassis_view(ret_keys[1].data + strlen(lease), ret_keys[1].len - strlen(lease));
-}
-
 static void owe_deletion(struct cache_redis *r, struct chassis_view key)
 {
     pthread_mutex_lock(&r->lock);
@@ -238,7 +227,7 @@ static uint64_t owed_command(struct cache_redis *r, struct request *q)
         struct chassis_reader reader = chassis_reader(chassis_buf_view(&r->owed));
         words[0] = WORD("DEL");
         for (q->n = 1; q->n < 2 * OWED_AT_ONCE && chassis_reader_left(&reader) != 0; q->n += 2) {
-            name_keys(r, chassis_read_block(&reader), q->arena, words + q->n);
+            cache_name_keys(r->name, chassis_read_block(&reader), q->arena, words + q->n);
         }
         q->words = words;
         paid = r->paid + r->owed.len - chassis_reader_left(&reader);
@@ -347,56 +336,65 @@ static int run_own(struct cache_redis *r, const char *name, bool read, struct re
 void cache_redis_probe(struct cache_redis *r)
 {
     struct chassis_buf value = {0};
-    cache_redis_get(r, WORD(""), &value);
+    cache_redis_get(r, (struct cache_key){.bytes = WORD("")}, &value);
     chassis_buf_fini(&value);
 }
 
-enum cache_found cache_redis_get(struct cache_redis *r, struct chassis_view key,
+/* The beginning of a script: returns the value at KEYS[1], with its mark at KEYS[2] if it has one. */
+#define RETURN_VALUE                                                                               \
+    "local value = redis.call('GET', KEYS[1]) if value then "                                      \
+    "local mark = redis.call('GET', KEYS[2]) return mark and {value, mark} or value end "
+
+enum cache_found cache_redis_get(struct cache_redis *r, struct cache_key key,
                                  struct chassis_buf *ret_value)
 {
     struct chassis_arena arena;
     struct chassis_error err;
     struct chassis_view keys[2];
     chassis_arena_init(&arena, NULL, 0, 0);
-    name_keys(r, key, &arena, keys);
-    const struct chassis_view words[] = {WORD("GET"), keys[0]};
-    struct request q = {.words = words, .n = ARRAY_LEN(words), .arena = &arena};
-    enum cache_found found = CACHE_FAILED;
-    if (run_own(r, "cache get", true, &q, &err) == 0) {
-        found = q.reply.type == CHASSIS_CACHE_STRING ? CACHE_HIT : CACHE_MISS;
+    cache_name_keys(r->name, key.bytes, &arena, keys);
+    struct chassis_view plain[] = {WORD("GET"), keys[0]};
+    struct chassis_view typed[] = {WORD("EVAL"), WORD(RETURN_VALUE), WORD("2"), keys[0], {0}};
+    struct request q = {.words = plain, .n = ARRAY_LEN(plain), .arena = &arena};
+    if (key.type != 0) {
+        typed[4] = cache_name_mark(keys[1], &arena);
+        q.words = typed;
+        q.n = ARRAY_LEN(typed);
     }
-    if (found == CACHE_HIT) {
-        chassis_buf_append_view(ret_value, q.reply.string);
-    }
+    enum cache_found found = run_own(r, "cache get", true, &q, &err) == 0
+                                 ? cache_take_value(&q.reply, key.type, &arena, ret_value)
+                                 : CACHE_FAILED;
     chassis_arena_fini(&arena);
     return found;
 }
 
-enum cache_found cache_redis_lease(struct cache_redis *r, struct chassis_view key,
+enum cache_found cache_redis_lease(struct cache_redis *r, struct cache_key key,
                                    struct chassis_buf *ret_value, uint64_t *ret_lease)
 {
-    static const char script[] = /* returns the value, or a list with the lease */
-        "local value = redis.call('GET', KEYS[1]) if value then return value end "
-        "local lease = redis.call('GET', KEYS[2]) or ARGV[1] "
-        "redis.call('SET', KEYS[2], lease, 'PX', " LEASE_MS ") return {lease}";
+    static const char script[] = RETURN_VALUE /* or a list with the lease alone */
+        "local lease = redis.call('GET', KEYS[3]) or ARGV[1] "
+        "redis.call('SET', KEYS[3], lease, 'PX', " LEASE_MS ") return {lease}";
     struct chassis_arena arena;
     struct chassis_error err;
     struct chassis_view keys[2];
     chassis_arena_init(&arena, NULL, 0, 0);
-    name_keys(r, key, &arena, keys);
+    cache_name_keys(r->name, key.bytes, &arena, keys);
     uint64_t fresh = atomic_fetch_add(&r->next_lease, 1);
-    const struct chassis_view words[] = {
-        WORD("EVAL"), WORD(script), WORD("2"),
-        keys[0],      keys[1],      WORD(chassis_arena_printf(&arena, "%" PRIu64, fresh))};
+    const struct chassis_view words[] = {WORD("EVAL"),
+                                         WORD(script),
+                                         WORD("3"),
+                                         keys[0],
+                                         cache_name_mark(keys[1], &arena),
+                                         keys[1],
+                                         WORD(chassis_arena_printf(&arena, "%" PRIu64, fresh))};
     struct request q = {.words = words, .n = ARRAY_LEN(words), .arena = &arena};
-    enum cache_found found = CACHE_FAILED;
-    int rc = run_own(r, "cache lease", true, &q, &err);
-    if (rc == 0 && q.reply.type == CHASSIS_CACHE_STRING) {
-        found = CACHE_HIT;
-        chassis_buf_append_view(ret_value, q.reply.string);
-    } else if (rc == 0 && q.reply.n_items == 1 &&
-               chassis_view_decimal(q.reply.items[0].string, UINT64_MAX, ret_lease)) {
-        found = CACHE_MISS;
+    enum cache_found found = run_own(r, "cache lease", true, &q, &err) == 0
+                                 ? cache_take_value(&q.reply, key.type, &arena, ret_value)
+                                 : CACHE_FAILED;
+    if (found == CACHE_MISS &&
+        (q.reply.n_items != 1 ||
+         !chassis_view_decimal(q.reply.items[0].string, UINT64_MAX, ret_lease))) {
+        found = CACHE_FAILED;
     }
     chassis_arena_fini(&arena);
     return found;
@@ -407,36 +405,42 @@ enum cache_found cache_redis_lease(struct cache_redis *r, struct chassis_view ke
  *
  * Redis holds a script to maxmemory only until its first write, so SET comes first. If that is refused
  * the old value goes, which would be stale. */
-static int change(struct cache_redis *r, const char *name, struct chassis_view key, uint64_t lease,
+static int change(struct cache_redis *r, const char *name, struct cache_key key, uint64_t lease,
                   const struct chassis_view *value, uint64_t ttl_ms, struct chassis_error *err)
 {
     static const char script[] =
         "if ARGV[1] ~= '0' and redis.call('GET', KEYS[2]) ~= ARGV[1] then return end "
-        "local set = {} "
-        "if ARGV[3] and ARGV[2] == '0' then set = redis.pcall('SET', KEYS[1], ARGV[3]) "
-        "elseif ARGV[3] then set = redis.pcall('SET', KEYS[1], ARGV[3], 'PX', ARGV[2]) end "
-        "if ARGV[1] == '0' and not set.ok then redis.call('DEL', KEYS[1], KEYS[2]) "
+        "local function store(key, value) "
+        "if ARGV[2] == '0' then return redis.pcall('SET', key, value) end "
+        "return redis.pcall('SET', key, value, 'PX', ARGV[2]) end "
+        "local set = ARGV[4] and store(KEYS[1], ARGV[4]) or {} "
+        "if ARGV[1] == '0' and not set.ok then redis.call('DEL', KEYS[1], KEYS[2], KEYS[3]) "
+        "elseif set.ok and ARGV[3] ~= '' then store(KEYS[3], ARGV[3]) redis.call('DEL', KEYS[2]) "
+        "elseif set.ok then redis.call('DEL', KEYS[2], KEYS[3]) "
         "else redis.call('DEL', KEYS[2]) end "
         "if set.err then return set end";
     struct chassis_arena arena;
     struct chassis_view keys[2];
     chassis_arena_init(&arena, NULL, 0, 0);
-    name_keys(r, key, &arena, keys);
-    const struct chassis_view words[] = {WORD("EVAL"),
-                                         WORD(script),
-                                         WORD("2"),
-                                         keys[0],
-                                         keys[1],
-                                         WORD(chassis_arena_printf(&arena, "%" PRIu64, lease)),
-                                         WORD(chassis_arena_printf(&arena, "%" PRIu64, ttl_ms)),
-                                         value != NULL ? *value : WORD("")};
+    cache_name_keys(r->name, key.bytes, &arena, keys);
+    const struct chassis_view words[] = {
+        WORD("EVAL"),
+        WORD(script),
+        WORD("3"),
+        keys[0],
+        keys[1],
+        cache_name_mark(keys[1], &arena),
+        WORD(chassis_arena_printf(&arena, "%" PRIu64, lease)),
+        WORD(chassis_arena_printf(&arena, "%" PRIu64, ttl_ms)),
+        value != NULL && key.type != 0 ? cache_make_mark(key.type, *value, &arena) : WORD(""),
+        value != NULL ? *value : WORD("")};
     struct request q = {.words = words, .n = ARRAY_LEN(words) - (value == NULL), .arena = &arena};
     int rc = run_own(r, name, false, &q, err);
     chassis_arena_fini(&arena);
     return rc;
 }
 
-void cache_redis_release(struct cache_redis *r, struct chassis_view key, uint64_t lease,
+void cache_redis_release(struct cache_redis *r, struct cache_key key, uint64_t lease,
                          const struct chassis_view *value, uint64_t ttl_ms)
 {
     struct chassis_error err;
@@ -447,7 +451,8 @@ int cache_redis_set(struct cache_redis *r, struct chassis_view key,
                     const struct chassis_view *value, uint64_t ttl_ms, struct chassis_error *err)
 {
     struct chassis_error why;
-    if (change(r, value != NULL ? "cache set" : "cache delete", key, 0, value, ttl_ms, &why) == 0) {
+    if (change(r, value != NULL ? "cache set" : "cache delete", (struct cache_key){.bytes = key}, 0,
+               value, ttl_ms, &why) == 0) {
         return 0;
     }
     owe_deletion(r, key);

@@ -59,7 +59,7 @@ static void server_side(const struct codegen_method *m, struct chassis_buf *out)
     if (streams_out(m)) {
         chassis_buf_printf(out,
                            "/* Send one message; see chassis_call_send(). */\n"
-                           "static inline int %s_send(\n"
+                           "CHASSIS_INLINE_ int %s_send(\n"
                            "    struct chassis_call *call, const %s *res)\n"
                            "{\n"
                            "    return chassis_call_send(call, res);\n"
@@ -68,7 +68,7 @@ static void server_side(const struct codegen_method *m, struct chassis_buf *out)
     } else {
         chassis_buf_printf(out,
                            "/* Answer and end the call. A function returns 0 instead. */\n"
-                           "static inline void %s_reply(\n"
+                           "CHASSIS_INLINE_ void %s_reply(\n"
                            "    struct chassis_call *call, const %s *res)\n"
                            "{\n"
                            "    chassis_call_reply(call, res);\n"
@@ -82,7 +82,7 @@ static void unary_client(const struct codegen_method *m, struct chassis_buf *out
     chassis_buf_printf(out,
                        "/* Call without waiting, as on the loop; %s_response() gives the answer "
                        "inside `done`. */\n"
-                       "static inline void %s(\n"
+                       "CHASSIS_INLINE_ void %s(\n"
                        "    struct chassis_client *client, const %s *req,\n"
                        "    const struct chassis_call_options *options, chassis_reply_cb done, "
                        "void *data)\n"
@@ -93,7 +93,7 @@ static void unary_client(const struct codegen_method *m, struct chassis_buf *out
     chassis_buf_printf(
         out,
         "/* Call and wait; the answer lives in `arena`. Only on workers and in tools. */\n"
-        "static inline int %s_sync(\n"
+        "CHASSIS_MUST_USE_ CHASSIS_INLINE_ int %s_sync(\n"
         "    struct chassis_client *client, const %s *req,\n"
         "    const struct chassis_call_options *options, struct chassis_arena "
         "*arena,\n"
@@ -117,7 +117,7 @@ static void stream_client(const struct codegen_method *m, struct chassis_buf *ou
     chassis_buf_printf(out, "/* Open the stream%s. Messages come to handlers->message as %s. */\n",
                        in ? "" : ", send the request and half-close", m->response);
     chassis_buf_printf(out,
-                       "static inline int %s_open(\n    struct chassis_client *client,%s%s%s\n",
+                       "CHASSIS_INLINE_ int %s_open(\n    struct chassis_client *client,%s%s%s\n",
                        m->symbol, in ? "" : " const ", in ? "" : m->request, in ? "" : " *req,");
     chassis_buf_printf(out,
                        "    const struct chassis_call_options *options,\n"
@@ -131,7 +131,7 @@ static void stream_client(const struct codegen_method *m, struct chassis_buf *ou
                            "                               err);\n"
                            "}\n"
                            "/* Send one message; see chassis_stream_send(). */\n"
-                           "static inline int %s_stream_send(\n"
+                           "CHASSIS_INLINE_ int %s_stream_send(\n"
                            "    struct chassis_client_stream *stream, const %s *req)\n"
                            "{\n"
                            "    return chassis_stream_send(stream, req);\n"
@@ -219,7 +219,7 @@ static void message(struct codegen *g, const char *full_name, struct chassis_buf
                        lower, type, lower, type);
     chassis_buf_printf(
         out,
-        "static inline int %s__to_json(\n"
+        "CHASSIS_INLINE_ int %s__to_json(\n"
         "    const %s *message, struct chassis_buf *out, struct chassis_error *err)\n"
         "{\n"
         "    return chassis_to_json(message, out, err);\n"

@@ -151,7 +151,7 @@ static void write_reader(struct writer *w, const struct codegen_method *m)
     const char *stem = claim_name(w, m->symbol, (const char *const[]){"_read", "_next", NULL});
     chassis_buf_printf(w->out,
                        "\n/* Read the stream in a loop; see chassis_stream_read(). */\n"
-                       "static inline struct chassis_stream_reader *%s_read(\n"
+                       "CHASSIS_INLINE_ struct chassis_stream_reader *%s_read(\n"
                        "    struct chassis_client *client, const %s *req,\n"
                        "    const struct chassis_call_options *options)\n"
                        "{\n"

@@ -11,6 +11,7 @@
 
 #include "base/backoff.h"
 #include "base/json_lex.h"
+#include "base/scope.h"
 #include "base/utf8.h"
 #include "extension/internal.h"
 #include "extension/object.h"
@@ -370,7 +371,10 @@ static int run(struct chassis_job *job)
 {
     job->outcome = WORK_BEGUN;
     struct chassis_call *before = chassis_current_swap(job->context);
+    struct scope scope;
+    scope_begin(&scope, true);
     int rc = rpc_heed_readers(rpc_run_catching(invoke_extension, job, &job->error), &job->error);
+    scope_end(&scope);
     chassis_current_swap(before);
     chassis_call_ref(job->context); /* the agent may still cancel it */
     chassis_context_end(job->context, rc);

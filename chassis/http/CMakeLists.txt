@@ -1,6 +1,7 @@
 chassis_module(NAME http LAYER 4
     SOURCES
-        answer.c body.c cors.c dispatch.c exchange.c home.c moves.c origin.c query.c route.c route_path.c server.c transcode.c transport.c
+        answer.c body.c cors.c dispatch.c error_page.c exchange.c home.c moves.c origin.c query.c
+        route.c route_answer.c route_path.c server.c transcode.c transport.c
         compress.c date.c forms/form.c forms/parser.c forms/part_head.c forms/spool.c forms/uploads.c
         web/cookie.c web/cookie_text.c web/escape.c
         files/beneath.c files/conditions.c files/content_tag.c files/download.c files/embedded.c files/file_source.c files/names.c files/packed.c files/send.c files/shipped.c

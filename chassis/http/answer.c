@@ -1,6 +1,7 @@
 /* Whole answers, and the head that every answer has. */
 #include "http/internal.h"
 #include "http/protocols/rest_answer.h"
+#include "http/error_page.h"
 
 enum http_result http_send_answer(struct http_exchange *x)
 {
@@ -40,6 +41,15 @@ enum http_result http_answer(struct http_exchange *x, unsigned status, const cha
     return http_queue(x, status);
 }
 
+static enum http_result answer_failure(struct http_exchange *x, unsigned status,
+                                       struct chassis_buf *body)
+{
+    http_set_body(x, body);
+    http_add_error_headers(x);
+    http_add_header(x, "Cache-Control", "no-store");
+    return http_queue(x, status);
+}
+
 enum http_result http_answer_text(struct http_exchange *x, unsigned status, const char *format, ...)
 {
     struct chassis_buf body = {0};
@@ -58,7 +68,7 @@ enum http_result http_answer_error(struct http_exchange *x, int code, unsigned s
     if (!x->connect.stream) {
         status = http_error_body(x, &(struct chassis_outcome){.code = code, .text = text}, status,
                                  &body);
-        return http_answer(x, status, "application/json", &body);
+        return answer_failure(x, status, &body);
     }
     http_end_stream(x, &(struct chassis_outcome){.code = code, .text = text}, &body);
     return http_answer(x, 200, connect_content_type(&x->connect), &body);
@@ -77,7 +87,7 @@ enum http_result http_answer_hint(struct http_exchange *x, unsigned status, cons
     status = http_error_body(x, &outcome, status, &body);
     chassis_buf_fini(&text);
     http_add_header(x, header, value);
-    return http_answer(x, status, "application/json", &body);
+    return answer_failure(x, status, &body);
 }
 
 enum http_result http_wrong_method(struct http_exchange *x, const char *allowed)

@@ -34,7 +34,7 @@ static enum http_result no_page(struct http_exchange *x)
 {
     bool post = http_has_method(x, "POST");
     char text[320];
-    if (x->listener->admin || (!post && x->http->n_rests == 0)) {
+    if (x->listener->admin || (!post && x->http->n_rests == 0 && !x->wants_html)) {
         return http_answer_text(x, 404, "no such page: '%s'", x->path);
     }
     if (!post) {
@@ -203,6 +203,8 @@ static enum http_result send_page_or_refuse(struct http_exchange *x)
 static enum http_result dispatch_path(struct http_exchange *x)
 {
     enum http_result result;
+    x->wants_html =
+        x->http->options.error_page != NULL && http_names_html(http_header(x, "Accept"));
     if (answer_own_page(x, &result)) {
         return result;
     }

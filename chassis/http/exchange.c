@@ -159,6 +159,7 @@ void http_exchange_unref(struct http_exchange *x)
     chassis_buf_fini(&x->out);
     http_buf_recycle(&x->home->spare_bufs, &x->out_headers);
     chassis_buf_fini(&x->body_headers);
+    chassis_buf_fini(&x->error_location);
     chassis_buf_fini(&x->out_trailers);
     if (x->source != NULL) {
         x->source->free(x->source);

@@ -81,6 +81,8 @@ struct chassis_http_options {
     size_t n_origins;
     chassis_rest_error_fn rest_errors; /* may be NULL */
     void *rest_errors_data;
+    chassis_error_page_fn error_page; /* may be NULL */
+    void *error_page_data;
 
     /* Instead of `identity`: TLS 1.2 with pre-shared keys (RFC 4279, RFC 5489). Runs on one thread.
      * False = there is no such key. The client's identity becomes the name of the peer. */

@@ -203,7 +203,11 @@ struct http_exchange {
     struct http_source *source; /* may be NULL */
     struct http_form *form;     /* may be NULL */
     void (*free_form)(struct http_form *form);
-    unsigned error_status; /* if the call fails; 0 = that of its code */
+    unsigned error_status;  /* if the call fails; 0 = that of its code */
+    atomic_bool is_private; /* its route has a scope, or its call has set a signed cookie */
+    bool wants_html;        /* by its header Accept; known only if the service has an error page */
+    bool has_error_page;    /* the body of its failure is that page */
+    struct chassis_buf error_location; /* of that page, if it is a redirect */
     struct http_parameter *query;
     size_t n_query;
     struct connect_request connect;

@@ -1,12 +1,11 @@
-/* The service's own HTTP routes: matching, and the functions for their handlers. */
+/* The service's own HTTP routes: which one takes a request, and how its code is run. */
 #include <chassis/web.h>
 
 #include "http/internal.h"
-#include "http/protocols/gzip.h"
+#include "http/route_answer.h"
 #include "http/route_path.h"
 #include "http/upgrade.h"
 #include "rpc/call_impl.h"
-#include "rpc/span.h"
 
 enum { BYTES_PER_S_MIN = 1024 };
 
@@ -39,10 +38,20 @@ void http_form_mark(struct chassis_call *call, const struct chassis_http_request
     CHASSIS_PANIC("a form route gets its body in pieces");
 }
 
+static int call_function(void *call, struct chassis_error *err)
+{
+    return of(call)->route->route.function(call, &of(call)->request, err);
+}
+
 static void invoke(const void *handlers, struct chassis_call *call, const void *request)
 {
+    const struct chassis_http_route *route = &((const struct http_route *)handlers)->route;
     pthread_mutex_t *entered = http_route_enter(of(call));
-    ((const struct http_route *)handlers)->route.handle(call, request);
+    if (route->function != NULL) {
+        http_run_function(call, call_function, call);
+    } else {
+        route->handle(call, request);
+    }
     http_route_leave(entered);
 }
 
@@ -77,6 +86,9 @@ static struct http_route *route_new(struct chassis_http *http,
     chassis_buf_printf(&name, "%s %s", route->method, route->path);
     r->route = *route;
     r->name = (char *)name.data;
+    if (route->function != NULL && route->reach == CHASSIS_REACH_USUAL) {
+        r->route.reach = CHASSIS_REACH_EXACT;
+    }
     route_path_init(&r->path, route->path, route->method != http_unary_get);
     /* The chassis ends streams on the loop itself. Only a lasting route expects that. */
     bool unary =
@@ -155,6 +167,28 @@ static const char *find_mistake(const struct chassis_http *http, size_t n)
     return r->path.mistake;
 }
 
+/* Warns of "DELETE /cart" beside "DELETE /cart/{item}". It would take "/cart/7/", which is meant for the other. */
+static void warn_of_wide_routes(const struct chassis_http *http, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const struct http_route *r = http->routes[i];
+        bool is_wide = r->route.reach == CHASSIS_REACH_USUAL && !r->path.has_parameters &&
+                       !is_root(r) && r->route.method != http_unary_get;
+        for (size_t k = 0; is_wide && k < n; k++) {
+            const struct http_route *below = http->routes[k];
+            if (below->path.has_parameters && strcmp(below->route.method, r->route.method) == 0 &&
+                route_path_covers(&r->path, below->route.path)) {
+                chassis_log_warn(
+                    http->log,
+                    "a route also takes each path below it that a route with parameters does not: "
+                    "set its reach to CHASSIS_REACH_EXACT or CHASSIS_REACH_PREFIX",
+                    chassis_f_str("route", r->name), chassis_f_str("below", below->name));
+                break;
+            }
+        }
+    }
+}
+
 static int check_newest_route(const struct chassis_http *http, size_t n, struct chassis_error *err)
 {
     const struct http_route *r = http->routes[n - 1];
@@ -162,6 +196,11 @@ static int check_newest_route(const struct chassis_http *http, size_t n, struct 
     if (r->route.path[0] != '/') {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "the path of the route '%s' must begin with /", r->name);
+    }
+    if (r->route.function != NULL && (r->route.handle != NULL || r->route.piece != NULL)) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "the route '%s' has a function, so it needs no handle or piece",
+                                 r->name);
     }
     if (mistake != NULL) {
         chassis_log_warn(http->log, mistake, chassis_f_str("route", r->name));
@@ -183,6 +222,7 @@ int http_routes_init(struct chassis_http *http, struct chassis_error *err)
             rc = check_newest_route(http, i + 1, err);
         }
     }
+    warn_of_wide_routes(http, n);
     rank_routes(http->routes, n);
     return rc;
 }
@@ -200,8 +240,11 @@ void http_routes_fini(struct chassis_http *http)
 
 static bool path_fits(const struct http_route *r, const struct http_exchange *x)
 {
-    return r->path.has_parameters ? route_path_match(&r->path, http_sent_path(x), NULL)
-                                  : route_path_covers(&r->path, x->path);
+    if (r->path.has_parameters) {
+        return route_path_match(&r->path, http_sent_path(x), NULL);
+    }
+    return r->route.reach == CHASSIS_REACH_EXACT ? strcmp(x->path, r->route.path) == 0
+                                                 : route_path_covers(&r->path, x->path);
 }
 
 /* Finds the route with `method` on the best matching path. *ret_rank is that path's rank, or 0. */
@@ -366,6 +409,7 @@ static void assign_route(struct http_exchange *x, const struct http_route *r)
     x->route = r;
     x->in_root_folder = is_root_folder(r);
     x->lasts = r->route.lasting;
+    x->is_private = r->route.scope != NULL && r->route.method != http_upgrade_method;
     x->guard = select_guard(&r->route);
     x->deliver = deliver;
     x->rpc = r->registered;
@@ -432,153 +476,7 @@ enum http_result http_route_accept(struct http_exchange *x)
     return http_check_length(x, x->body_max);
 }
 
-/* ---- functions for handlers ---- */
-
-/* A call by gRPC has none. */
-static bool has_exchange(const struct chassis_call *call)
-{
-    return call->ops->peer == http_ops_route.peer;
-}
-
-static size_t query_len(const struct chassis_call *call)
-{
-    return has_exchange(call) ? of(call)->n_query : 0;
-}
-
-const char *chassis_http_parameter(const struct chassis_call *call, const char *name)
-{
-    const char *key, *value;
-    size_t at = 0;
-    while (has_exchange(call) && http_pairs_next(&of(call)->parameters, &at, &key, &value)) {
-        if (strcmp(key, name) == 0) {
-            return value;
-        }
-    }
-    return NULL;
-}
-
 const char *http_route_path(const struct chassis_call *call)
 {
     return of(call)->route->route.path;
-}
-
-bool http_route_may_answer(struct chassis_call *call, unsigned status)
-{
-    struct chassis_error why;
-    if (chassis_call_ended(call)) {
-        return false;
-    }
-    if (has_exchange(call) && of(call)->upgrade != NULL) {
-        chassis_error_set(&why, CHASSIS_INTERNAL, "a WebSocket is refused with chassis_call_fail");
-    } else if (call->ops != &http_ops_route) {
-        chassis_error_set(
-            &why, CHASSIS_INTERNAL,
-            "chassis_http_answer and chassis_http_begin are for HTTP routes: in a method, use "
-            "chassis_call_set_http_status, and google.api.HttpBody for a body that is no JSON");
-    } else if (status < 200 || status > 599) {
-        chassis_error_set(&why, CHASSIS_INTERNAL, "%u is no HTTP status from 200 to 599%s", status,
-                          status == 101 ? ": use chassis_with_websocket" : "");
-    } else if (http_is_now(of(call), http_begun)) {
-        chassis_error_set(&why, CHASSIS_INTERNAL,
-                          "the status %u comes after chassis_http_begin has sent one", status);
-    } else {
-        return true;
-    }
-    rpc_call_refuse_answer(call, &why);
-    return false;
-}
-
-const char *chassis_http_query(const struct chassis_call *call, const char *name)
-{
-    const struct http_exchange *x = of(call);
-    for (size_t i = 0; i < query_len(call); i++) {
-        if (strcmp(x->query[i].name, name) == 0) {
-            return x->query[i].value != NULL ? x->query[i].value : "";
-        }
-    }
-    return NULL;
-}
-
-const char *chassis_http_query_name(const struct chassis_call *call, size_t i)
-{
-    const struct http_exchange *x = of(call);
-    return i < query_len(call) ? x->query[i].name : NULL;
-}
-
-void http_route_set_answer(struct chassis_call *call, struct http_route_answer *answer)
-{
-    struct http_exchange *x = of(call);
-    unsigned status = answer->status;
-    if (status >= 500) {
-        rpc_span_fail(call, status == 501                    ? CHASSIS_UNIMPLEMENTED
-                            : status == 502 || status == 503 ? CHASSIS_UNAVAILABLE
-                            : status == 504                  ? CHASSIS_DEADLINE_EXCEEDED
-                                                             : CHASSIS_INTERNAL);
-    }
-    pthread_mutex_lock(&x->mutex);
-    CHASSIS_ASSERT(x->status == 0 || !http_begun(x));
-    /* Otherwise the client is gone, or its answer is an error. */
-    if (!http_is_cut(x) && !call->has_lost_header) {
-        x->status = status;
-        x->body_headers = chassis_buf_move(&answer->headers);
-        if (answer->in_pieces) {
-            x->answer_bytes = answer->bytes;
-            x->source = answer->source;
-            answer->source = NULL;
-            http_snapshot_headers(x);
-            http_move_headers(x, HTTP_HEADERS_DUE);
-        }
-    }
-    pthread_mutex_unlock(&x->mutex);
-    chassis_buf_fini(&answer->headers);
-    if (answer->source != NULL) {
-        answer->source->free(answer->source);
-    }
-}
-
-static void set_content_type(struct chassis_call *call, const char *content_type)
-{
-    if (content_type != NULL) {
-        chassis_call_set_header(call, "content-type", chassis_view_str(content_type));
-    }
-}
-
-void chassis_http_answer(struct chassis_call *call, unsigned status, const char *content_type,
-                         struct chassis_view body)
-{
-    struct http_route_answer answer = {.status = status};
-    struct chassis_buf compressed = {0};
-    /* After the end, the reply is reported as a second answer. */
-    if (http_route_may_answer(call, status)) {
-        if (http_choose_gzip(call, status) && body.len != 0 && body.len <= INT32_MAX) {
-            http_pairs_add(&answer.headers, "content-encoding", "gzip");
-            http_compress(body, HTTP_GZIP, &compressed);
-            body = chassis_buf_view(&compressed);
-        }
-        set_content_type(call, content_type);
-        http_route_set_answer(call, &answer);
-    }
-    chassis_call_reply_bytes(call, body);
-    chassis_buf_fini(&compressed);
-}
-
-void chassis_http_begin(struct chassis_call *call, unsigned status, const char *content_type)
-{
-    chassis_http_begin_sized(call, status, content_type, HTTP_SIZE_UNKNOWN);
-}
-
-void chassis_http_begin_sized(struct chassis_call *call, unsigned status, const char *content_type,
-                              uint64_t bytes)
-{
-    struct http_route_answer answer = {.status = status, .in_pieces = true, .bytes = bytes};
-    if (!http_route_may_answer(call, status)) {
-        return;
-    }
-    if (bytes == HTTP_SIZE_UNKNOWN && http_choose_gzip(call, status)) {
-        http_pairs_add(&answer.headers, "content-encoding", "gzip");
-        answer.source = http_gzip_source_new();
-    }
-    set_content_type(call, content_type);
-    http_route_set_answer(call, &answer);
-    http_wake_unless_here(of(call));
 }

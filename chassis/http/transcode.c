@@ -7,6 +7,7 @@
 #include "http/internal.h"
 #include "http/protocols/rest_answer.h"
 #include "http/upgrade.h"
+#include "http/error_page.h"
 #include "proto/rest.h"
 
 enum http_result http_unsupported_type(struct http_exchange *x, const char *types,
@@ -332,6 +333,11 @@ void http_add_call_headers(struct http_exchange *x)
     if (x->body_headers.len != 0 && (x->code == 0 || http_begun(x))) {
         chassis_buf_append_view(&x->response.headers, chassis_buf_view(&x->body_headers));
     }
+    /* No cache may show it to the next user, unless the handler says so. */
+    if (x->is_private && !http_pairs_has(&x->out_headers, "cache-control") &&
+        !http_pairs_has(&x->response.headers, "Cache-Control")) {
+        http_add_header(x, "Cache-Control", "no-store");
+    }
 }
 
 void http_rpc_offer_room(struct http_exchange *x)
@@ -428,9 +434,10 @@ static enum http_result answer_whole(struct http_exchange *x)
                                       : x->route == NULL;
     http_set_body(x, &body);
     http_buf_prepare(&x->home->spare_bufs, &x->response.headers);
-    if (code != 0 || needs_type) {
-        http_add_header(x, "Content-Type",
-                        code != 0 ? "application/json" : connect_content_type(&x->connect));
+    if (code != 0) {
+        http_add_error_headers(x);
+    } else if (needs_type) {
+        http_add_header(x, "Content-Type", connect_content_type(&x->connect));
     }
     if (http_ended(x)) {
         http_add_call_headers(x);

@@ -129,13 +129,14 @@ static bool wants_gzip(const struct http_exchange *x, const struct chassis_call 
 }
 
 /* `out` is empty. */
-static int encode(struct chassis_call *call, const void *message, struct chassis_view encoded,
-                  struct chassis_buf *out, bool *ret_compressed, struct chassis_error *err)
+static int encode(struct chassis_call *call, const void *message, struct dead_stack dead,
+                  struct chassis_view encoded, struct chassis_buf *out, bool *ret_compressed,
+                  struct chassis_error *err)
 {
     struct http_exchange *x = of(call);
     struct http_codec codec = http_codec_of(x);
     if (!http_rest_encode_raw(call, message, encoded, out)) {
-        CHASSIS_TRY(http_codec_encode(&codec, message, encoded, out, err));
+        CHASSIS_TRY(http_codec_encode(&codec, message, dead, encoded, out, err));
         http_rest_select(x, out);
     }
     *ret_compressed = wants_gzip(x, call, out->len);
@@ -225,7 +226,7 @@ static int op_send(struct chassis_call *call, const void *message, struct chassi
     struct chassis_buf data = {0};
     struct chassis_error err = {0};
     bool compressed = false;
-    int rc = encode(call, message, encoded, &data, &compressed, &err);
+    int rc = encode(call, message, (struct dead_stack){0}, encoded, &data, &compressed, &err);
     if (rc == 0) {
         rc = enqueue(call, chassis_buf_view(&data), compressed);
     } else {
@@ -311,10 +312,10 @@ static int op_encode(struct chassis_call *call, const struct chassis_outcome *ou
     bool is_message = x->route == NULL && x->frames == HTTP_FRAMES_NONE;
     bool is_printed = is_message && x->connect.json && (x->rest == NULL || !x->rest->raw_response);
     if (outcome->message != NULL && !is_printed) { /* the printer of JSON checks as it goes */
-        CHASSIS_TRY(chassis_message_check(outcome->message, err));
+        CHASSIS_TRY(message_check_outgoing(outcome->message, outcome->dead, err));
     }
-    int rc = is_message ? encode(call, outcome->message, outcome->encoded, &x->answer,
-                                 &x->answer_compressed, err)
+    int rc = is_message ? encode(call, outcome->message, outcome->dead, outcome->encoded,
+                                 &x->answer, &x->answer_compressed, err)
                         : 0;
     if (rc == 0) {
         chassis_call_count_out(call, is_message ? x->answer.len : outcome->encoded.len);

@@ -4,14 +4,38 @@
 #include <string.h>
 
 #include "base/utf8.h"
+#include "log/mistake.h"
+#include "proto/member.h"
 
 enum { DEPTH_MAX = 512 }; /* more than any decoder takes */
 
 /* What is wrong, and where. The path is put together on the way back up. */
 struct flaw {
+    struct dead_stack dead;
+    bool is_outgoing;
     const char *what;
     char path[256];
 };
+
+static const char is_local[] =
+    "points to a local variable of a function that has returned: copy it into the answer arena";
+static const char is_not_text[] = "is not valid UTF-8";
+const char message_dead_text[] = "\xff";
+void (*message_dead_hook)(const char *text);
+
+void message_log_dead_field(const ProtobufCMessageDescriptor *type,
+                            const ProtobufCFieldDescriptor *field)
+{
+    char name[256], text[400];
+    snprintf(name, sizeof name, "%s.%s", type->name, field->name);
+    log_mistake("a field points to a local variable of a function that has returned, so its "
+                "message is not sent",
+                "field", name);
+    if (message_dead_hook != NULL) {
+        snprintf(text, sizeof text, "field '%s' %s", name, is_local);
+        message_dead_hook(text);
+    }
+}
 
 static bool check_message(const ProtobufCMessage *message, unsigned depth, struct flaw *flaw);
 
@@ -23,10 +47,15 @@ static bool found(struct flaw *flaw, const char *what)
 }
 
 /* `index` is SIZE_MAX outside of a list. A path that is too long loses its end. */
-static __attribute__((cold, noinline)) bool
-found_in(struct flaw *flaw, const ProtobufCFieldDescriptor *field, size_t index)
+static __attribute__((cold, noinline)) bool found_in(struct flaw *flaw,
+                                                     const ProtobufCMessage *message,
+                                                     const ProtobufCFieldDescriptor *field,
+                                                     size_t index)
 {
     char inner[sizeof flaw->path], place[24] = "";
+    if (flaw->what == is_local && flaw->path[0] == '\0') {
+        message_log_dead_field(message->descriptor, field);
+    }
     memcpy(inner, flaw->path, sizeof inner);
     if (index != SIZE_MAX) {
         snprintf(place, sizeof place, "[%zu]", index);
@@ -42,17 +71,22 @@ static inline bool check_value(ProtobufCType type, const void *member, bool need
 {
     if (type == PROTOBUF_C_TYPE_BYTES) {
         const ProtobufCBinaryData *bytes = member;
-        return bytes->len == 0 || bytes->data != NULL || found(flaw, "has a length, but no data");
+        return bytes->len == 0 ||
+               ((bytes->data != NULL || found(flaw, "has a length, but no data")) &&
+                (!dead_stack_has(flaw->dead, bytes->data) || found(flaw, is_local)));
     }
     const void *value = *(const void *const *)member;
     if (value == NULL) {
         return !needed || found(flaw, "is NULL");
     }
+    if (dead_stack_has(flaw->dead, value)) {
+        return found(flaw, is_local);
+    }
     if (type == PROTOBUF_C_TYPE_MESSAGE) {
         return check_message(value, depth + 1, flaw);
     }
     return value == protobuf_c_empty_string || chassis_utf8_valid(chassis_view_str(value)) ||
-           found(flaw, "is not valid UTF-8");
+           found(flaw, value == message_dead_text ? is_local : is_not_text);
 }
 
 static bool has_pointer(ProtobufCType type)
@@ -75,18 +109,18 @@ static inline __attribute__((always_inline)) bool check_field(const ProtobufCMes
                            : bytes && field->label == PROTOBUF_C_LABEL_OPTIONAL &&
                                  !*(const protobuf_c_boolean *)quantifier;
         return unset || check_value(field->type, member, false, depth, flaw) ||
-               found_in(flaw, field, SIZE_MAX);
+               found_in(flaw, message, field, SIZE_MAX);
     }
     size_t n = *(const size_t *)quantifier;
     const char *items = *(const void *const *)member;
-    if (n != 0 && items == NULL) {
-        found(flaw, "has a count, but no items");
-        return found_in(flaw, field, SIZE_MAX);
+    if (n != 0 && (items == NULL || dead_stack_has(flaw->dead, items))) {
+        found(flaw, items == NULL ? "has a count, but no items" : is_local);
+        return found_in(flaw, message, field, SIZE_MAX);
     }
     size_t size = bytes ? sizeof(ProtobufCBinaryData) : sizeof(void *);
     for (size_t i = 0; points && i < n; i++) {
         if (!check_value(field->type, items + i * size, true, depth, flaw)) {
-            return found_in(flaw, field, i);
+            return found_in(flaw, message, field, i);
         }
     }
     return true;
@@ -103,6 +137,10 @@ static bool check_message(const ProtobufCMessage *message, unsigned depth, struc
     }
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
+        if (field->quantifier_offset != 0 && flaw->is_outgoing &&
+            member_may_be_dropped(message, field)) {
+            message_warn_if_dropped(message, field);
+        }
         bool is_number = !has_pointer(field->type) && field->label != PROTOBUF_C_LABEL_REPEATED;
         if (!is_number && !check_field(message, field, depth, flaw)) {
             return false;
@@ -111,16 +149,37 @@ static bool check_message(const ProtobufCMessage *message, unsigned depth, struc
     return true;
 }
 
-int chassis_message_check(const ProtobufCMessage *message, struct chassis_error *err)
+static int check_whole(const ProtobufCMessage *message, struct flaw *flaw, int other_code,
+                       struct chassis_error *err)
 {
     if (message == NULL) {
-        return chassis_error_set(err, CHASSIS_MALFORMED, "the message is NULL");
-    }
-    struct flaw flaw;
-    if (check_message(message, 1, &flaw)) {
+        found(flaw, "is NULL");
+    } else if (dead_stack_has(flaw->dead, message)) {
+        found(flaw, is_local);
+    } else if (check_message(message, 1, flaw)) {
         return 0;
     }
-    return flaw.path[0] != '\0'
-               ? chassis_error_set(err, CHASSIS_MALFORMED, "field '%s' %s", flaw.path, flaw.what)
-               : chassis_error_set(err, CHASSIS_MALFORMED, "the message %s", flaw.what);
+    int code = flaw->what == is_local      ? CHASSIS_INTERNAL
+               : flaw->what == is_not_text ? CHASSIS_MALFORMED
+                                           : other_code;
+    return flaw->path[0] != '\0'
+               ? chassis_error_set(err, code, "field '%s' %s", flaw->path, flaw->what)
+               : chassis_error_set(err, code, "the message %s", flaw->what);
+}
+
+int chassis_message_check(const ProtobufCMessage *message, struct chassis_error *err)
+{
+    struct flaw flaw; /* without an initialiser, which would fill its path */
+    flaw.dead = (struct dead_stack){0};
+    flaw.is_outgoing = false;
+    return check_whole(message, &flaw, CHASSIS_MALFORMED, err);
+}
+
+int message_check_live(const ProtobufCMessage *message, struct dead_stack dead, int other_code,
+                       struct chassis_error *err)
+{
+    struct flaw flaw;
+    flaw.dead = dead;
+    flaw.is_outgoing = true;
+    return check_whole(message, &flaw, other_code, err);
 }

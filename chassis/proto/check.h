@@ -10,8 +10,33 @@
 
 #include <chassis/error.h>
 
+#include "base/dead_stack.h"
+
 /* CHASSIS_MALFORMED with the path of the field: a NULL in a list, a string that is not UTF-8, a
  * message without its …__INIT, or one that holds itself. */
 int chassis_message_check(const ProtobufCMessage *message, struct chassis_error *err);
+/* The same for an author's message. It also warns of a value that is not sent. A pointer into `dead` is
+ * CHASSIS_INTERNAL, text that is not UTF-8 is CHASSIS_MALFORMED, and any other flaw is `other_code`. */
+int message_check_live(const ProtobufCMessage *message, struct dead_stack dead, int other_code,
+                       struct chassis_error *err);
+/* For a message that leaves the process. Only its text may be a caller's fault. */
+static inline int message_check_outgoing(const ProtobufCMessage *message, struct dead_stack dead,
+                                         struct chassis_error *err)
+{
+    return message_check_live(message, dead, CHASSIS_INTERNAL, err);
+}
+/* For a field that is not sent: warns once if it has a value all the same. */
+void message_warn_if_dropped(const ProtobufCMessage *message,
+                             const ProtobufCFieldDescriptor *field);
+/* Logs once that the field points into a function that has returned. */
+void message_log_dead_field(const ProtobufCMessageDescriptor *type,
+                            const ProtobufCFieldDescriptor *field);
+
+/* What a copy has in the place of a dead string. It is not UTF-8, so no check lets it pass. */
+extern const char message_dead_text[];
+/* Set by the test kit before it starts threads: hears of each dead pointer. */
+extern void (*message_dead_hook)(const char *text);
+/* The request of the call that this thread handles, or NULL. The module rpc defines it. */
+__attribute__((weak)) const ProtobufCMessage *message_of_current_call(void);
 
 #endif

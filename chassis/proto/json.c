@@ -2,15 +2,31 @@
 #include "base/default_arena.h"
 #include "proto/check.h"
 #include "proto/json_parse.h"
+#include "proto/json_print.h"
 
-int chassis_to_json(const void *message, struct chassis_buf *out, struct chassis_error *err)
+static int print_live(const void *message, struct dead_stack dead, int other_code,
+                      struct chassis_buf *out, struct chassis_error *err)
 {
-    int rc = chassis_message_check(message, err);
-    rc = rc == 0 ? chassis_json_print(message, NULL, out, err) : rc;
+    int rc = message_check_live(message, dead, other_code, err);
+    if (rc == 0) {
+        rc = chassis_json_print(message, NULL, out, err);
+    }
     if (rc != 0 && out->data != NULL) {
         out->data[out->len] = '\0';
     }
     return rc;
+}
+
+int json_print_outgoing(const void *message, struct dead_stack dead, struct chassis_buf *out,
+                        struct chassis_error *err)
+{
+    return print_live(message, dead, CHASSIS_INTERNAL, out, err);
+}
+
+TAKES_DEAD_STACK int chassis_to_json(const void *message, struct chassis_buf *out,
+                                     struct chassis_error *err)
+{
+    return print_live(message, DEAD_STACK(), CHASSIS_MALFORMED, out, err);
 }
 
 /* Adds a type and those of its fields, at any depth. */

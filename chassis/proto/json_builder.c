@@ -11,6 +11,7 @@
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "base/view.h"
+#include "proto/json_print.h"
 
 struct document {
     struct chassis_arena *arena;
@@ -142,11 +143,12 @@ void chassis_json_add_bool(struct chassis_json *to, const char *name, bool truth
     add(to, name, truth ? "true" : "false");
 }
 
-void chassis_json_add_message(struct chassis_json *to, const char *name, const void *message)
+TAKES_DEAD_STACK void chassis_json_add_message(struct chassis_json *to, const char *name,
+                                               const void *message)
 {
     struct chassis_buf printed = {0};
     struct chassis_error why = {0};
-    if (message != NULL && chassis_to_json(message, &printed, &why) != 0) {
+    if (message != NULL && json_print_outgoing(message, DEAD_STACK(), &printed, &why) != 0) {
         refuse(to, name, why.text);
     }
     add_printed(to, name, &printed);

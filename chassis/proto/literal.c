@@ -2,20 +2,16 @@
  *
  * A literal names only some fields, and C makes the others zero. An initialiser that overrode the
  * defaults would make the compiler warn, so they are filled in here, by the descriptor. */
-#include "proto/literal.h"
-
+#include <stdatomic.h>
 #include <string.h>
+#include <strings.h>
 
 #include <chassis/short_names.h>
 
-#include "base/arena_checks.h"
+#include "base/scope.h"
 #include "log/mistake.h"
+#include "proto/copy.h"
 #include "proto/member.h"
-
-enum { STACK_BYTES_MAX = 8 << 20, DEPTH_MAX = 100 };
-
-/* The lowest address of this thread's literals; 0 = it has made none. */
-static _Thread_local uintptr_t lowest;
 
 /* ---- defaults and presence ---- */
 
@@ -54,13 +50,13 @@ static __attribute__((noinline)) void mark_as_set(ProtobufCMessage *message,
     } else if (is_alone_in_oneof(type, field)) {
         *(uint32_t *)quantifier = field->id;
     } else {
-        log_mistake(
-            "a literal has a field of a oneof, which is not sent: also set the oneof's case",
-            "message", type->name);
+        log_mistake("a literal has a field of a oneof, which is not sent: use CHASSIS_SET",
+                    "message", type->name);
         return;
     }
     if (is_number(field)) {
-        log_mistake("a literal has an optional number, which is not sent if it is zero: also set "
+        log_mistake("a literal has an optional number, which is not sent if it is zero: use "
+                    "CHASSIS_SET, or also set "
                     "its case or has_ flag",
                     "message", type->name);
     }
@@ -87,7 +83,7 @@ static void complete_field(ProtobufCMessage *message, const ProtobufCFieldDescri
     }
 }
 
-void *chassis_literal_(ProtobufCMessage *message)
+void *chassis_complete_(ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
     for (const ProtobufCFieldDescriptor *f = type->fields; f < type->fields + type->n_fields; f++) {
@@ -95,59 +91,88 @@ void *chassis_literal_(ProtobufCMessage *message)
             complete_field(message, f);
         }
     }
-    uintptr_t frame = (uintptr_t)__builtin_frame_address(0);
-    lowest = lowest == 0 || frame < lowest ? frame : lowest;
     return message;
 }
 
-/* ---- literals that have ended ---- */
-
-/* Returns the field that points into the `size` bytes at `low`, or NULL. */
-static const ProtobufCFieldDescriptor *find_dead_field(const ProtobufCMessage *message,
-                                                       uintptr_t low, size_t size, unsigned depth)
+/* Whether protobuf-c calls the field's member `name`: in lower case, and with a '_' after a keyword. */
+static bool is_named(const ProtobufCFieldDescriptor *field, const char *name, bool exactly)
 {
-    const ProtobufCMessageDescriptor *type = message->descriptor;
-    for (unsigned i = 0; type != NULL && depth < DEPTH_MAX && i < type->n_fields; i++) {
-        const ProtobufCFieldDescriptor *field = &type->fields[i], *found;
-        if (field->type != PROTOBUF_C_TYPE_MESSAGE) {
-            continue;
-        }
-        bool is_list = field->label == PROTOBUF_C_LABEL_REPEATED;
-        const void *value = *(const void *const *)at_offset(message, field->offset);
-        if (value == NULL ||
-            (is_list ? member_count(message, field) == 0 : !member_is_own(message, field))) {
-            continue;
-        }
-        if ((uintptr_t)value - low < size) {
-            return field;
-        }
-        for (size_t k = 0, n = is_list ? member_count(message, field) : 0; k < n; k++) {
-            if ((uintptr_t)((const void *const *)value)[k] - low < size) {
-                return field;
-            }
-        }
-        if (!is_list && (found = find_dead_field(value, low, size, depth + 1)) != NULL) {
-            return found;
-        }
-    }
-    return NULL;
+    size_t len = strlen(field->name);
+    return strncasecmp(field->name, name, len) == 0 &&
+           name[len + (exactly ? 0 : strspn(name + len, "_"))] == '\0';
 }
 
-/* AddressSanitizer keeps local variables elsewhere, and finds this mistake itself. */
-int literal_check_alive(const ProtobufCMessage *message, const void *live_stack,
-                        struct chassis_error *err)
+static const ProtobufCFieldDescriptor *find_field(const ProtobufCMessage *message,
+                                                  const void *member, const char *name)
 {
-    uintptr_t low = lowest;
-    size_t size = (uintptr_t)live_stack - low;
-    if (low == 0 || size > STACK_BYTES_MAX || message == NULL || arena_has_sanitizer()) {
-        return 0;
+    const ProtobufCMessageDescriptor *type = message->descriptor;
+    const ProtobufCFieldDescriptor *found = NULL;
+    for (const ProtobufCFieldDescriptor *f = type->fields; f < type->fields + type->n_fields; f++) {
+        if (at_offset(message, f->offset) != member) {
+            continue;
+        }
+        if (is_named(f, name, true)) {
+            return f;
+        }
+        found = is_named(f, name, false) || is_alone_in_oneof(type, f) ? f : found;
     }
-    const ProtobufCFieldDescriptor *field = find_dead_field(message, low, size, 0);
-    if (field == NULL) {
-        return 0;
+    return found;
+}
+
+void chassis_mark_set_(ProtobufCMessage *message, const void *member, const char *name)
+{
+    const ProtobufCFieldDescriptor *field =
+        message->descriptor != NULL ? find_field(message, member, name) : NULL;
+    if (field == NULL || field->label == PROTOBUF_C_LABEL_REPEATED) {
+        CHASSIS_PANIC("CHASSIS_SET needs an initialised message, and a field that is no list: '%s'",
+                      name);
     }
-    return chassis_error_set(err, CHASSIS_INTERNAL,
-                             "field '%s' is a literal of a function that has returned: use its "
-                             "_new form, or CHASSIS_APPEND",
-                             field->name);
+    if (field->quantifier_offset == 0) {
+        return;
+    }
+    bool is_null = !is_number(field) && field->type != PROTOBUF_C_TYPE_BYTES &&
+                   *(const void *const *)member == NULL;
+    uint32_t set = (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 ? field->id : 1;
+    *(uint32_t *)((char *)message + field->quantifier_offset) = is_null ? 0 : set;
+}
+
+/* ---- lifetime ---- */
+
+static __attribute__((cold)) void note_full_scope(void)
+{
+    static atomic_flag noted = ATOMIC_FLAG_INIT;
+    scope_current->keeps = false;
+    if (!atomic_flag_test_and_set(&noted)) {
+        chassis_log_info(chassis_log_module(LOG_MISTAKE_MODULE),
+                         "a handler has made 1 MiB of literals and queries: its further ones end "
+                         "with their blocks");
+    }
+}
+
+void *chassis_outlive_(const void *data, size_t len)
+{
+    struct chassis_arena *arena = scope_get_arena();
+    void *copy = arena != NULL ? chassis_arena_alloc(arena, len) : NULL;
+    if (copy != NULL) {
+        return memcpy(copy, data, len);
+    }
+    if (arena != NULL) {
+        note_full_scope();
+    }
+    return (void *)(uintptr_t)data;
+}
+
+void *chassis_literal_(ProtobufCMessage *message)
+{
+    return chassis_outlive_(chassis_complete_(message), message->descriptor->sizeof_message);
+}
+
+TAKES_DEAD_STACK void *chassis_outlive_deeply_(const ProtobufCMessage *message)
+{
+    struct chassis_arena *arena = scope_get_arena();
+    void *copy = arena != NULL ? message_copy(message, DEAD_STACK(), arena) : NULL;
+    if (copy == NULL && arena != NULL) {
+        note_full_scope();
+    }
+    return copy;
 }

@@ -11,6 +11,17 @@ static inline const void *at_offset(const void *base, size_t offset)
     return (const char *)base + offset;
 }
 
+/* A quick test of a field that has a count, case or flag: whether that is zero, and a list has an array. */
+static inline bool member_may_be_dropped(const ProtobufCMessage *message,
+                                         const ProtobufCFieldDescriptor *field)
+{
+    const void *quantifier = at_offset(message, field->quantifier_offset);
+    return field->label != PROTOBUF_C_LABEL_REPEATED
+               ? *(const uint32_t *)quantifier == 0
+               : *(const size_t *)quantifier == 0 &&
+                     *(const void *const *)at_offset(message, field->offset) != NULL;
+}
+
 /* Of one value of the field. */
 size_t member_size(const ProtobufCFieldDescriptor *field);
 /* The items of a list or map. */

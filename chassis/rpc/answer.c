@@ -2,7 +2,9 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "log/mistake.h"
 #include "os/backlog.h"
+#include "os/blocked.h"
 #include "os/os.h"
 #include "rpc/deliver.h"
 #include "rpc/server_impl.h"
@@ -77,8 +79,8 @@ static void encode_answer(struct chassis_call *call, struct chassis_outcome *out
             .text = "the call has run, but unsent answers fill the memory of this server"};
     }
     const void *unchecked = call->ops->encode_checks ? NULL : out->message;
-    if (out->has_answer && rpc_call_check_answer(call, unchecked) && call->ops->encode != NULL &&
-        call->ops->encode(call, out, &err) != 0) {
+    if (out->has_answer && rpc_call_check_answer(call, unchecked, out->dead) &&
+        call->ops->encode != NULL && call->ops->encode(call, out, &err) != 0) {
         rpc_call_refuse_answer(call, &err);
     }
     fail_if_refused(call, out);
@@ -118,7 +120,9 @@ static void call_end(struct chassis_call *call)
 {
     struct chassis_outcome *out = &call->outcome;
     fail_if_incomplete(call, out);
+    atomic_store_explicit(&call->is_encoding, true, memory_order_relaxed);
     encode_answer(call, out);
+    atomic_store_explicit(&call->is_encoding, false, memory_order_relaxed);
     out->details = call->details;
     out->n_details = call->n_details;
     if (out->code != 0 && call->n_details != 0) {
@@ -222,7 +226,8 @@ void chassis_call_on_end(struct chassis_call *call, void (*cb)(struct chassis_ca
     call->on_end_data = data;
 }
 
-static void call_answer(struct chassis_call *call, const void *message, struct chassis_view encoded)
+static void call_answer(struct chassis_call *call, const void *message, struct dead_stack dead,
+                        struct chassis_view encoded)
 {
     if (!call_begin_end(call, true)) {
         return;
@@ -231,6 +236,7 @@ static void call_answer(struct chassis_call *call, const void *message, struct c
     call->outcome.text = "";
     call->outcome.has_answer = true;
     call->outcome.message = message;
+    call->outcome.dead = dead;
     call->outcome.encoded = encoded;
     call_end(call);
 }
@@ -243,15 +249,20 @@ static void refuse_null(struct chassis_call *call, const void *message)
     }
 }
 
-void chassis_call_reply(struct chassis_call *call, const void *message)
+void rpc_call_reply(struct chassis_call *call, const void *message, struct dead_stack dead)
 {
     refuse_null(call, message);
-    call_answer(call, message, chassis_view(NULL, 0));
+    call_answer(call, message, dead, chassis_view(NULL, 0));
+}
+
+TAKES_DEAD_STACK void chassis_call_reply(struct chassis_call *call, const void *message)
+{
+    rpc_call_reply(call, message, DEAD_STACK());
 }
 
 void chassis_call_reply_bytes(struct chassis_call *call, struct chassis_view encoded)
 {
-    call_answer(call, NULL, encoded);
+    call_answer(call, NULL, (struct dead_stack){0}, encoded);
 }
 
 void chassis_call_finish(struct chassis_call *call)
@@ -323,9 +334,25 @@ static int wait_writable(struct chassis_call *call, unsigned seen)
     return CHASSIS_RESOURCE_EXHAUSTED;
 }
 
-static int call_send(struct chassis_call *call, const void *message, struct chassis_view encoded)
+/* Warns of a stream that takes memory for each message. One that loads all at first is no mistake. */
+static void watch_growth(struct chassis_call *call)
 {
-    int rc = rpc_call_check_answer(call, message) || is_over(call) ? 0 : CHASSIS_INTERNAL;
+    enum { GROWTHS_MAX = 1000, GROWN_BYTES_MAX = 8 << 20 };
+    if (call->answer_arena.used == call->growth.used) {
+        return;
+    }
+    call->growth.used = call->answer_arena.used;
+    if (++call->growth.times > GROWTHS_MAX && call->growth.used > GROWN_BYTES_MAX) {
+        log_mistake("the answer arena of a stream grows with each message: begin the loop's body "
+                    "with CHASSIS_BLOCK_ARENA()",
+                    "method", call->method->method->path);
+    }
+}
+
+static int call_send(struct chassis_call *call, const void *message, struct dead_stack dead,
+                     struct chassis_view encoded)
+{
+    int rc = rpc_call_check_answer(call, message, dead) || is_over(call) ? 0 : CHASSIS_INTERNAL;
     while (rc == 0) {
         if (is_over(call)) {
             rc = CHASSIS_CANCELLED;
@@ -348,15 +375,18 @@ static int call_send(struct chassis_call *call, const void *message, struct chas
     return rc;
 }
 
-int chassis_call_send(struct chassis_call *call, const void *message)
+TAKES_DEAD_STACK int chassis_call_send(struct chassis_call *call, const void *message)
 {
     refuse_null(call, message);
-    return call_send(call, message, chassis_view(NULL, 0));
+    if (atomic_load_explicit(&call->thread, memory_order_relaxed) == os_thread_id()) {
+        watch_growth(call);
+    }
+    return call_send(call, message, DEAD_STACK(), chassis_view(NULL, 0));
 }
 
 int chassis_call_send_bytes(struct chassis_call *call, struct chassis_view encoded)
 {
-    return call_send(call, NULL, encoded);
+    return call_send(call, NULL, (struct dead_stack){0}, encoded);
 }
 
 void chassis_call_count_out(struct chassis_call *call, size_t bytes)

@@ -7,6 +7,7 @@
 #include "log/mistake.h"
 #include "os/os.h"
 #include "proto/message.h"
+#include "rpc/block_arena.h"
 #include "rpc/rank.h"
 #include "os/current.h"
 #include "proto/check.h"
@@ -53,10 +54,10 @@ void rpc_call_refuse_answer(struct chassis_call *call, const struct chassis_erro
     }
 }
 
-bool rpc_call_check_answer(struct chassis_call *call, const void *message)
+bool rpc_call_check_answer(struct chassis_call *call, const void *message, struct dead_stack dead)
 {
     struct chassis_error err;
-    if (message != NULL && chassis_message_check(message, &err) != 0) {
+    if (message != NULL && message_check_outgoing(message, dead, &err) != 0) {
         rpc_call_refuse_answer(call, &err);
     }
     return atomic_load(&call->bad_answer) == NULL;
@@ -116,8 +117,14 @@ struct chassis_arena *chassis_call_arena(struct chassis_call *call)
     return &call->arena;
 }
 
+_Thread_local struct chassis_block_arena_ *rpc_innermost_block;
+
 struct chassis_arena *chassis_call_answer_arena(struct chassis_call *call)
 {
+    struct chassis_block_arena_ *block = rpc_find_block(call);
+    if (block != NULL) {
+        return &block->arena;
+    }
     if (call->answer_arena.limit == 0) {
         chassis_arena_init(&call->answer_arena, NULL, 0, 0);
     }
@@ -128,6 +135,15 @@ struct chassis_arena *arena_of_current_call(void)
 {
     struct chassis_call *call = chassis_current();
     return call != NULL && !chassis_call_ended(call) ? chassis_call_answer_arena(call) : NULL;
+}
+
+const ProtobufCMessage *message_of_current_call(void)
+{
+    const struct chassis_call *call = chassis_current();
+    if (call == NULL || call->method->method->request == NULL || rpc_client_streams(call)) {
+        return NULL;
+    }
+    return !chassis_call_ended(call) || call->is_encoding ? call->request : NULL;
 }
 
 const void *chassis_call_request(const struct chassis_call *call)
@@ -345,10 +361,10 @@ static void keep_detail(struct chassis_call *call, const char *type_url, struct 
     }
 }
 
-void chassis_call_add_detail(struct chassis_call *call, const void *message)
+TAKES_DEAD_STACK void chassis_call_add_detail(struct chassis_call *call, const void *message)
 {
     const ProtobufCMessage *m = message;
-    if (m == NULL || !rpc_call_check_answer(call, m)) {
+    if (m == NULL || !rpc_call_check_answer(call, m, DEAD_STACK())) {
         return;
     }
     size_t len = chassis_message_size(m);

@@ -94,6 +94,7 @@ struct chassis_call {
     void *on_end_data;
     atomic_bool cancelled, ended;
     bool is_context;
+    atomic_bool is_encoding; /* its answer: it has ended, but its request is still valid */
 
     /* guarded by lock */
     bool busy;               /* a step is posted or running */
@@ -149,6 +150,10 @@ struct chassis_call {
     uint32_t messages_in;
     atomic_uint_fast64_t bytes_out;
     atomic_uint messages_out;
+    struct {
+        size_t used;    /* of the answer arena, at the last send */
+        unsigned times; /* that it had grown by a send */
+    } growth;           /* only the handler's thread touches it */
 
     struct chassis_trace trace;
     atomic_bool has_trace; /* for threads that find the call in the list of open ones */
@@ -189,6 +194,13 @@ static inline bool rpc_client_streams(const struct chassis_call *call)
     return kind == CHASSIS_CLIENT_STREAM || kind == CHASSIS_BIDI_STREAM;
 }
 
+/* Whether its handler may send messages for as long as it likes. A plain route counts as unary. */
+static inline bool rpc_call_sends_stream(const struct chassis_call *call)
+{
+    return call->method->method->kind == CHASSIS_SERVER_STREAM &&
+           (call->ops->is_unary == NULL || !call->ops->is_unary(call));
+}
+
 /* These streams keep no message in the call object. There are many of them, open for long. */
 static inline bool rpc_call_is_small(const struct chassis_server_method *method)
 {
@@ -223,7 +235,11 @@ void rpc_call_end_once(struct chassis_call *call, int code, const char *text); /
 int rpc_request_prepare(struct chassis_call *call, struct chassis_error *err);
 void rpc_call_refuse_answer(struct chassis_call *call, const struct chassis_error *why);
 /* False if this message (NULL: bytes) or an earlier one cannot be sent. The call ends with INTERNAL. */
-bool rpc_call_check_answer(struct chassis_call *call, const void *message);
+bool rpc_call_check_answer(struct chassis_call *call, const void *message, struct dead_stack dead);
+/* Ends the call without a message, as the status of a function says. `err` may be NULL. */
+void rpc_call_end_with(struct chassis_call *call, int code, const struct chassis_error *err);
+/* chassis_call_reply, for another public function. */
+void rpc_call_reply(struct chassis_call *call, const void *message, struct dead_stack dead);
 /* The name of a header in lower case: `key` itself, or a copy. `key` also if the arena is full. */
 const char *rpc_lower_key(struct chassis_arena *arena, const char *key);
 /* Adds a pair unchecked. False if there is no room for it. */

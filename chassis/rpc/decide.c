@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/scope.h"
 #include "os/current.h"
 #include "os/os.h"
 #include "rpc/exceptions.h"
@@ -86,7 +87,10 @@ static enum progress begin_next(struct rpc_decision *d)
     chassis_error_clear(&err);
     atomic_store(&d->missing, 2);
     struct chassis_call *before = chassis_current_swap(call);
+    struct scope scope;
+    scope_begin(&scope, true);
     int rc = rpc_run_catching(invoke_begin, d, &err);
+    scope_end(&scope);
     chassis_current_swap(before);
     if (rc == CHASSIS_BUSY) {
         return await_decision(d);

@@ -2,6 +2,7 @@
  * time, and callbacks run on the thread that reports their event. */
 #include "base/arena_checks.h"
 #include "base/assert.h"
+#include "base/scope.h"
 #include "os/blocked.h"
 #include "os/current.h"
 #include "os/os.h"
@@ -88,6 +89,8 @@ static void step_run(struct chassis_call *call)
     call->seen = true;
     atomic_store_explicit(&call->thread, os_thread_id(), memory_order_relaxed);
     struct chassis_call *before = chassis_current_swap(call);
+    struct scope scope;
+    scope_begin(&scope, !rpc_call_sends_stream(call));
     enum rpc_step step = call->step;
     const struct chassis_method_binding *b = call->method->binding;
     chassis_invoke_fn fn = step == RPC_STEP_OPEN  ? b->open
@@ -108,6 +111,7 @@ static void step_run(struct chassis_call *call)
             fn(call->method->service->handlers, call, call->request);
         }
     }
+    scope_end(&scope);
     chassis_current_swap(before);
     atomic_store_explicit(&call->thread, 0, memory_order_relaxed);
     rpc_shed_ran(call);

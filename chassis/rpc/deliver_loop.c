@@ -10,6 +10,7 @@
 
 #include "base/arena_checks.h"
 #include "base/assert.h"
+#include "base/scope.h"
 #include "os/current.h"
 #include "rpc/deliver.h"
 #include "rpc/memory.h"
@@ -290,7 +291,10 @@ static void run(struct chassis_task *task)
             chassis_current_swap(before);
             return;
         }
+        struct scope scope;
+        scope_begin(&scope, true); /* a step on the loop is short, also that of a stream */
         run_step(call, step);
+        scope_end(&scope);
     }
     chassis_current_swap(before);
     call->loop.executor = NULL;

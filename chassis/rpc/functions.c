@@ -8,49 +8,24 @@
 #include "base/assert.h"
 #include "log/mistake.h"
 #include "proto/check.h"
-#include "proto/literal.h"
 #include "rpc/call_impl.h"
-#include "rpc/functions.h"
-
-void (*rpc_response_hook)(const struct chassis_call *call, const void *message,
-                          const void *live_stack);
 
 /* Copies the response, so that AddressSanitizer reports any part of it that is dead. It does not see
  * the library's own reads, but it does see memcpy. */
-static __attribute__((cold)) void show_to_sanitizer(const void *message)
+static __attribute__((cold)) void show_to_sanitizer(const void *message, struct dead_stack dead)
 {
     struct chassis_arena scratch;
     chassis_arena_init(&scratch, NULL, 0, 0);
-    if (chassis_message_check(message, NULL) == 0) {
+    if (message_check_outgoing(message, dead, NULL) == 0) {
         (void)chassis_message_copy(message, &scratch);
     }
     chassis_arena_fini(&scratch);
 }
 
-static void reply(struct chassis_call *call, const void *message, const void *live_stack)
+void rpc_call_end_with(struct chassis_call *call, int code, const struct chassis_error *err)
 {
-    struct chassis_error why;
-    if (rpc_response_hook != NULL) {
-        rpc_response_hook(call, message, live_stack);
-    }
-    if (arena_has_sanitizer()) {
-        show_to_sanitizer(message);
-    }
-    if (literal_check_alive(message, live_stack, &why) != 0) {
-        rpc_call_refuse_answer(call, &why);
+    if (code == 0) {
         chassis_call_finish(call);
-        return;
-    }
-    chassis_call_reply(call, message);
-}
-
-void chassis_call_end(struct chassis_call *call, int code, const void *message,
-                      const struct chassis_error *err)
-{
-    if (code == 0 && message == NULL && chassis_call_method(call)->kind == CHASSIS_SERVER_STREAM) {
-        chassis_call_finish(call);
-    } else if (code == 0) {
-        reply(call, message, __builtin_dwarf_cfa());
     } else if (err != NULL && err->code == code) {
         chassis_call_fail_error(call, err);
     } else { /* any text in `err` is about another failure */
@@ -63,6 +38,20 @@ void chassis_call_end(struct chassis_call *call, int code, const void *message,
         code = code < 0 ? code : CHASSIS_UNKNOWN;
         chassis_call_fail(call, code, "%s", chassis_status_text(code));
     }
+}
+
+TAKES_DEAD_STACK void chassis_call_end(struct chassis_call *call, int code, const void *message,
+                                       const struct chassis_error *err)
+{
+    if (code != 0 ||
+        (message == NULL && chassis_call_method(call)->kind == CHASSIS_SERVER_STREAM)) {
+        rpc_call_end_with(call, code, err);
+        return;
+    }
+    if (arena_has_sanitizer()) {
+        show_to_sanitizer(message, DEAD_STACK());
+    }
+    rpc_call_reply(call, message, DEAD_STACK());
 }
 
 /* A type is constant data to its users, so it is kept for the life of the process. */

@@ -1,11 +1,15 @@
-/* CHASSIS_APPEND, and the copies that …_new makes in the answer arena.
+/* CHASSIS_APPEND, CHASSIS_BLOCK_ARENA, and the copies that …_new makes in the answer arena.
  *
  * A repeated field has no capacity, and its array may belong to anybody. So the call has a table of the
  * arrays that were made here. Only those grow in place, and any other is copied first. */
+#include <stdlib.h>
+
 #include <chassis/short_names.h>
 
 #include "base/assert.h"
+#include "proto/copy.h"
 #include "proto/member.h"
+#include "rpc/block_arena.h"
 #include "rpc/call_impl.h"
 #include "rpc/functions.h"
 
@@ -31,10 +35,38 @@ static struct chassis_call *require_call(const char *what)
     return call;
 }
 
-void *chassis_keep_(const void *message)
+struct chassis_block_arena_ *chassis_begin_block_(void)
 {
-    return chassis_message_copy(message,
-                                chassis_call_answer_arena(require_call("a message's _new")));
+    struct chassis_block_arena_ *block = chassis_base_alloc(sizeof *block);
+    block->outer = rpc_innermost_block;
+    block->call = require_call("CHASSIS_BLOCK_ARENA");
+    block->lists = (struct chassis_table){0};
+    chassis_arena_init(&block->arena, NULL, 0, 0);
+    scope_begin(&block->scope, true);
+    return rpc_innermost_block = block;
+}
+
+void chassis_end_block_(struct chassis_block_arena_ **ended)
+{
+    struct chassis_block_arena_ *block = *ended;
+    CHASSIS_ASSERT(block == rpc_innermost_block);
+    rpc_innermost_block = block->outer;
+    scope_end(&block->scope);
+    chassis_table_fini(&block->lists, NULL);
+    chassis_arena_fini(&block->arena);
+    free(block);
+}
+
+TAKES_DEAD_STACK void *chassis_keep_(const void *message)
+{
+    return message_copy(message, DEAD_STACK(),
+                        chassis_call_answer_arena(require_call("a message's _new")));
+}
+
+char *chassis_keep_text_(const char *text, size_t len)
+{
+    return chassis_arena_strndup(chassis_call_answer_arena(require_call("chassis_answer_text")),
+                                 text, len);
 }
 
 static uint32_t hash_address(const void *items)
@@ -54,7 +86,9 @@ static char *make_room(struct chassis_call *call, const void *items, size_t n, s
     if (n < SHORT_ITEMS) {
         return copy_items(chassis_arena_alloc(arena, (n + 1) * size), items, n * size);
     }
-    struct list *list = chassis_table_chain(&call->lists, hash_address(items));
+    struct chassis_block_arena_ *block = rpc_find_block(call);
+    struct chassis_table *lists = block != NULL ? &block->lists : &call->lists;
+    struct list *list = chassis_table_chain(lists, hash_address(items));
     while (list != NULL && list->items != items) {
         list = list->link.next;
     }
@@ -63,27 +97,14 @@ static char *make_room(struct chassis_call *call, const void *items, size_t n, s
         list = chassis_arena_alloc(arena, sizeof *list + 2 * n * size);
         list->capacity = 2 * n;
         copy_items(list->items, items, n * size);
-        chassis_table_add(&call->lists, &list->link, hash_address(list->items));
+        chassis_table_add(lists, &list->link, hash_address(list->items));
     }
     list->n = n + 1;
     return list->items;
 }
 
-/* Replaces what the item points to by a copy. A NULL stays, for the check of the answer to name it. */
-static void copy_content(ProtobufCType type, void *item, struct chassis_arena *arena)
-{
-    void **pointer = item;
-    ProtobufCBinaryData *bytes = item;
-    if (type == PROTOBUF_C_TYPE_MESSAGE) {
-        *pointer = chassis_message_copy(*pointer, arena);
-    } else if (type == PROTOBUF_C_TYPE_STRING && *pointer != NULL) {
-        *pointer = chassis_arena_strdup(arena, *pointer);
-    } else if (type == PROTOBUF_C_TYPE_BYTES && bytes->data != NULL) {
-        bytes->data = (uint8_t *)chassis_arena_strndup(arena, bytes->data, bytes->len);
-    }
-}
-
-void chassis_append_(ProtobufCMessage *message, const void *member, const void *item)
+TAKES_DEAD_STACK void chassis_append_(ProtobufCMessage *message, const void *member,
+                                      const void *item)
 {
     struct chassis_call *call = require_call("CHASSIS_APPEND");
     const ProtobufCMessageDescriptor *type = message->descriptor;
@@ -98,9 +119,13 @@ void chassis_append_(ProtobufCMessage *message, const void *member, const void *
     }
     void **items = (void **)((char *)message + field->offset);
     size_t *n = (size_t *)((char *)message + field->quantifier_offset), size = member_size(field);
+    struct dead_stack dead = DEAD_STACK();
+    if (*n != 0 && (*items == NULL || dead_stack_has(dead, *items))) {
+        return; /* the check of the message names that list */
+    }
     char *array = make_room(call, *items, *n, size);
     void *place = memcpy(array + *n * size, item, size);
-    copy_content(field->type, place, chassis_call_answer_arena(call));
+    (void)message_copy_value(type, field, place, dead, chassis_call_answer_arena(call));
     *items = array;
     ++*n;
 }

@@ -5,6 +5,7 @@
  * `arrived` holds the stream, and flow control then stops the server. */
 #include <stdlib.h>
 
+#include "base/arena_checks.h"
 #include "base/assert.h"
 #include "log/mistake.h"
 #include "os/backlog.h"
@@ -12,6 +13,7 @@
 #include "os/short_tasks.h"
 #include "proto/message.h"
 #include "rpc/call_impl.h"
+#include "rpc/client/client_call.h"
 #include "rpc/client/client_stream.h"
 #include "rpc/run_time.h"
 
@@ -170,7 +172,8 @@ static void ignore_cancel(struct rpc_child *child)
 }
 
 static int open_stream(struct chassis_stream_reader *r, struct chassis_client *client,
-                       const void *request, struct chassis_call_options options)
+                       const void *request, struct dead_stack dead,
+                       struct chassis_call_options options)
 {
     static const struct chassis_stream_handlers handlers = {.message = keep_message,
                                                             .closed = keep_status};
@@ -189,15 +192,14 @@ static int open_stream(struct chassis_stream_reader *r, struct chassis_client *c
         chassis_stream_open(client, &r->undecoded, &options, &handlers, r, &r->stream, err));
     chassis_error_clear(err); /* it may have told of the wait for the resolver */
     struct chassis_client_stream *stream = r->stream; /* it stays open until the half-close */
-    (void)chassis_stream_send(stream, request);       /* `closed` tells of a refusal */
+    (void)rpc_stream_send(stream, request, dead);     /* `closed` tells of a refusal */
     chassis_stream_half_close(stream);
     return 0;
 }
 
-struct chassis_stream_reader *chassis_stream_read(struct chassis_client *client,
-                                                  const struct chassis_method *method,
-                                                  const void *request,
-                                                  const struct chassis_call_options *options)
+TAKES_DEAD_STACK struct chassis_stream_reader *
+chassis_stream_read(struct chassis_client *client, const struct chassis_method *method,
+                    const void *request, const struct chassis_call_options *options)
 {
     static const struct chassis_call_options none;
     struct chassis_stream_reader *r = chassis_base_zalloc(sizeof *r);
@@ -213,7 +215,8 @@ struct chassis_stream_reader *chassis_stream_read(struct chassis_client *client,
         r->child.release = release_with_call;
         rpc_child_begin(&r->child, owner, ignore_cancel);
     }
-    r->failure.code = open_stream(r, client, request, options != NULL ? *options : none);
+    r->failure.code =
+        open_stream(r, client, request, DEAD_STACK(), options != NULL ? *options : none);
     chassis_short_tasks_hand_over();
     rpc_keep_method_on_workers(chassis_current());
     return r;
@@ -291,7 +294,7 @@ const void *chassis_stream_reader_next(struct chassis_stream_reader *r,
         return NULL;
     }
     chassis_arena_fini(&r->arena);
-    chassis_arena_init(&r->arena, r->first, sizeof r->first, ARENA_BYTES_MAX);
+    arena_init_checked(&r->arena, r->first, sizeof r->first, ARENA_BYTES_MAX);
     if (method->response != r->method->response) {
         chassis_error_set(&r->failure, CHASSIS_INTERNAL, "the reader of '%s' is used for '%s'",
                           r->method->path, method->path);

@@ -36,6 +36,8 @@
 
 #include <chassis/call.h>
 
+#include "base/dead_stack.h"
+
 /* Trailer of a call that was refused before anything ran: it may be sent again, idempotent or not. */
 #define CHASSIS_NOT_RUN_TRAILER "draft-not-run"
 /* With this value it says only that the server is shutting down: the stream may have run. */
@@ -86,6 +88,7 @@ struct chassis_outcome {
      * valid during `end` only; if it is NULL, `encoded` is (also borrowed). */
     bool has_answer;
     const void *message;
+    struct dead_stack dead; /* where `message` must not point */
     struct chassis_view encoded;
     const struct chassis_pair *trailers;
     size_t n_trailers;

@@ -2,6 +2,8 @@
 
 #include <sys/param.h>
 
+#include "base/scope.h"
+#include "proto/copy.h"
 #include "rpc/context.h"
 #include "runtime/drain.h"
 #include "runtime/internal.h"
@@ -23,7 +25,10 @@ static void run_work(struct chassis_task *task)
     struct work *w = chassis_container_of(task, struct work, task);
     struct chassis *c = w->c;
     struct chassis_call *before = chassis_current_swap(w->call);
+    struct scope scope;
+    scope_begin(&scope, true);
     int rc = w->run(w->data);
+    scope_end(&scope);
     chassis_current_swap(before);
     chassis_call_ref(w->call); /* for as long as the list has it */
     chassis_context_end(w->call, rc);
@@ -123,14 +128,14 @@ static void run_with_message(void *data)
     free(w);
 }
 
-void chassis_background_with(struct chassis *c, const char *name, void (*run)(const void *message),
-                             const void *message)
+TAKES_DEAD_STACK void chassis_background_with(struct chassis *c, const char *name,
+                                              void (*run)(const void *message), const void *message)
 {
     CHASSIS_ASSERT(run != NULL);
     struct with_message *w = chassis_base_alloc(sizeof *w);
     chassis_arena_init(&w->arena, NULL, 0, 0);
     w->run = run;
-    w->message = chassis_message_copy(message, &w->arena);
+    w->message = message_copy(message, DEAD_STACK(), &w->arena);
     chassis_background(c, name, run_with_message, w);
 }
 

@@ -59,6 +59,12 @@ void chassis_with_authenticator(struct chassis *c, chassis_authenticator_fn chec
                                                       .data = &c->authenticator};
 }
 
+void chassis_with_error_page(struct chassis *c, chassis_error_page_fn write, void *data)
+{
+    c->error_page = write;
+    c->error_page_data = data;
+}
+
 void chassis_with_rest_errors(struct chassis *c, chassis_rest_error_fn write, void *data)
 {
     c->rest_errors = write;

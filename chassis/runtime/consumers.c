@@ -3,6 +3,7 @@
 
 #include <chassis/contract.h>
 
+#include "broker/data.h"
 #include "broker/tracing.h"
 #include "proto/new.h"
 #include "rpc/exceptions.h"
@@ -13,8 +14,8 @@ static const char *first_broker(const struct chassis *c)
     return c->n_brokers != 0 ? c->brokers[0].plugin->kind : NULL;
 }
 
-int chassis_emit(struct chassis *c, const char *type, const char *subject, const void *message,
-                 struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_emit(struct chassis *c, const char *type, const char *subject,
+                                  const void *message, struct chassis_error *err)
 {
     if (c == NULL || first_broker(c) == NULL) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
@@ -24,7 +25,7 @@ int chassis_emit(struct chassis *c, const char *type, const char *subject, const
                                   .subject = chassis_view_str(subject)};
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
-    int rc = chassis_event_set(&event, message, &arena, err);
+    int rc = broker_set_data(&event, message, DEAD_STACK(), &arena, err);
     if (rc == 0) {
         rc = chassis_publish_wait(chassis_broker(c, first_broker(c)), &event, NULL, 0, err);
     }

@@ -186,6 +186,8 @@ struct chassis {
     struct rpc_authenticator authenticator; /* zeroed = none */
     chassis_rest_error_fn rest_errors;
     void *rest_errors_data;
+    chassis_error_page_fn error_page;
+    void *error_page_data;
     struct runtime_schedules *schedules; /* one block; NULL = none */
     const struct runtime_schedules_ops *schedules_ops;
     const struct chassis_config_key *tables[RUNTIME_TABLES_MAX + 1];

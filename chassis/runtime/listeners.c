@@ -342,6 +342,8 @@ static int open_ports(struct chassis *c, struct chassis_error *err)
         .n_origins = s->origins.n,
         .rest_errors = c->rest_errors,
         .rest_errors_data = c->rest_errors_data,
+        .error_page = c->error_page,
+        .error_page_data = c->error_page_data,
         .name = s->name,
         .version = runtime_version(),
         .console_url = runtime_console_url(),

@@ -113,12 +113,12 @@ int chassis_record_get(struct chassis *c, const void *type, const char *key,
     return finish(&op, rc);
 }
 
-int chassis_record_set(struct chassis *c, const char *key, const void *message,
-                       const struct chassis_record_options *options, uint64_t *ret_revision,
-                       struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_record_set(struct chassis *c, const char *key, const void *message,
+                                        const struct chassis_record_options *options,
+                                        uint64_t *ret_revision, struct chassis_error *err)
 {
     CHASSIS_TRY(check_key(key, err));
-    CHASSIS_TRY(chassis_message_check(message, err)); /* or no get could read it */
+    CHASSIS_TRY(message_check_outgoing(message, DEAD_STACK(), err)); /* or no get could read it */
     struct operation op;
     struct chassis_buf encoded = {0};
     char pid[64] = "";

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/host_port.h"
+#include "base/scope.h"
 #include "config/warnings.h"
 #include "os/future.h"
 #include "rpc/context.h"
@@ -279,8 +280,11 @@ static int prepare_runner(struct chassis *c, const struct chassis_runner *r,
     struct chassis_call *call =
         chassis_context_new(&(struct chassis_context_options){.kind = "prepare", .data = r->data});
     struct chassis_call *before = chassis_current_swap(call);
+    struct scope scope;
+    scope_begin(&scope, true);
     int rc = rpc_run_catching(invoke_runner, &(struct runner_step){r->prepare, c, r->data}, err);
     rc = rpc_heed_readers(rc, err);
+    scope_end(&scope);
     chassis_current_swap(before);
     chassis_context_end(call, rc);
     return rc;

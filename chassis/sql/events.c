@@ -3,6 +3,7 @@
 
 #include "auth/auth.h"
 #include "broker/broker.h"
+#include "broker/data.h"
 #include "rpc/span.h"
 #include "sql/internal.h"
 
@@ -98,15 +99,16 @@ int chassis_sql_publish(struct chassis_sql *txn, const struct chassis_event *eve
     return 0;
 }
 
-int chassis_sql_emit(struct chassis_sql *txn, const char *type, const char *subject,
-                     const void *message, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql_emit(struct chassis_sql *txn, const char *type,
+                                      const char *subject, const void *message,
+                                      struct chassis_error *err)
 {
     struct chassis_event event = {.type = chassis_view_str(type),
                                   .subject = chassis_view_str(subject)};
     struct chassis_error why = {0};
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
-    int rc = chassis_event_set(&event, message, &arena, &why);
+    int rc = broker_set_data(&event, message, DEAD_STACK(), &arena, &why);
     if (rc == 0) {
         rc = chassis_sql_publish(txn, &event, err);
     } else {

@@ -18,7 +18,7 @@ enum { VALUES_MAX = 32766 }; /* SQLite's limit, the lower one */
 int sql_check_use(const struct chassis_sql *sql, struct chassis_error *err)
 {
     if (sql == NULL || !sql->db->open) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+        return chassis_error_set(err, sql == NULL ? CHASSIS_INTERNAL : CHASSIS_FAILED_PRECONDITION,
                                  "the database is not open: call chassis_database before "
                                  "chassis_run, and use it from a runner's `prepare` on");
     }

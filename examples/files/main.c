@@ -10,6 +10,7 @@
 
 #include <chassis/chassis.h>
 #include <chassis/files.h>
+#include <chassis/web.h>
 
 struct upload {
     char id[CHASSIS_UUID_SIZE];
@@ -53,15 +54,16 @@ static void put_end(struct chassis_call *call)
     chassis_http_answer(call, 201, "text/plain", chassis_view_str(upload->id));
 }
 
-static void get(struct chassis_call *call, const struct chassis_http_request *request)
+static int get(struct chassis_call *call, const struct chassis_http_request *request,
+               struct chassis_error *err)
 {
-    const char *id = request->rest;
+    const char *id = chassis_http_parameter(call, "id");
     size_t n = strspn(id, "0123456789abcdef-");
     if (n != CHASSIS_UUID_SIZE - 1 || id[n] != '\0') { /* the directory may have other files */
-        chassis_call_fail(call, CHASSIS_NOT_FOUND, "no file has the id '%s'", id);
-        return;
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "no file has the id '%s'", id);
     }
     chassis_http_send_file(call, ".", id);
+    return 0;
 }
 
 int main(int argc, char **argv)
@@ -69,7 +71,7 @@ int main(int argc, char **argv)
     static const struct chassis_http_route routes[] = {
         {"PUT", "/files", .open = put_open, .piece = put_piece, .end = put_end,
          .state_bytes = sizeof(struct upload)},
-        {"GET", "/files", .handle = get},
+        {"GET", "/files/{id}", .function = get},
     };
     struct chassis *c = chassis_new("files", argc, argv);
     chassis_with_http_route(c, &routes[0]);

@@ -23,20 +23,19 @@ static bool is_password(struct chassis_view guess)
     return difference == 0;
 }
 
-static void log_in(struct chassis_call *call, const struct chassis_form *form)
+static int log_in(struct chassis_call *call, const struct chassis_form *form,
+                  struct chassis_error *err)
 {
     const char *name = chassis_form_value(form, "name");
     if (name == NULL || name[0] == '\0' || strlen(name) > 200) {
-        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "give a name of at most 200 bytes");
-        return;
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "give a name of 1 to 200 bytes");
     }
     if (!is_password(chassis_view_str(chassis_form_value(form, "password")))) {
-        chassis_call_fail(call, CHASSIS_UNAUTHENTICATED, "the password is wrong");
-        return;
+        return chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "the password is wrong");
     }
     chassis_cookie_set_signed(call, key,
                               &(struct chassis_cookie){"user", name, .max_age_s = 86400});
-    chassis_http_answer(call, 204, NULL, chassis_view_str(""));
+    return 0;
 }
 
 static int authenticate(struct chassis_call *call, struct chassis_json *claims, void *data,
@@ -46,17 +45,18 @@ static int authenticate(struct chassis_call *call, struct chassis_json *claims, 
     return 0;
 }
 
-static void tell_name(struct chassis_call *call, const struct chassis_http_request *request)
+static int get_name(struct chassis_call *call, const struct chassis_http_request *request,
+                    struct chassis_error *err)
 {
     chassis_call_set_header(call, "cache-control", chassis_view_str("no-store"));
-    chassis_http_answer(call, 200, "text/plain; charset=utf-8",
-                        chassis_view_str(chassis_call_claim(call, "sub")));
+    return chassis_http_text(call, chassis_call_claim(call, "sub"));
 }
 
-static void log_out(struct chassis_call *call, const struct chassis_http_request *request)
+static int log_out(struct chassis_call *call, const struct chassis_http_request *request,
+                   struct chassis_error *err)
 {
     chassis_cookie_remove(call, &(struct chassis_cookie){.name = "user"});
-    chassis_http_answer(call, 204, NULL, chassis_view_str(""));
+    return 0;
 }
 
 void add_login(struct chassis *c)
@@ -64,7 +64,8 @@ void add_login(struct chassis *c)
     key = chassis_cookie_key(c, "cookie-key");
     chassis_with_authenticator(c, authenticate, NULL);
     chassis_with_runner(c, &(struct chassis_runner){.prepare = read_password});
-    chassis_with_form_route(c, &(struct chassis_form_route){"/login", .handle = log_in});
-    chassis_with_http_route(c, &(struct chassis_http_route){"GET", "/login", .handle = tell_name});
-    chassis_with_http_route(c, &(struct chassis_http_route){"DELETE", "/login", .handle = log_out});
+    chassis_with_form_route(c, &(struct chassis_form_route){"/login", .function = log_in});
+    chassis_with_http_route(c, &(struct chassis_http_route){"GET", "/login", .function = get_name});
+    chassis_with_http_route(c,
+                            &(struct chassis_http_route){"DELETE", "/login", .function = log_out});
 }

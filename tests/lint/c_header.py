@@ -14,7 +14,7 @@ DIRECTIVE_TO_A_TOOL = re.compile(r"clang-format o|NOLINT")
 SECTION = re.compile(r"-{3,} (.*?) -{3,}")
 LINKAGE = re.compile(r"^#ifdef __cplusplus\n.*?^#endif\n", re.S | re.M)
 # A line that lets a private macro make definitions.
-PRIVATE_DEFINITION = re.compile(r"^[A-Z_]+_\(\w+,.*\)\n", re.M)
+PRIVATE_DEFINITION = re.compile(r"^[A-Z_]+_\(\w+(,.*)?\)\n", re.M)
 # A macro that only checks the arguments of the function of its name.
 CHECKING_MACRO = re.compile(r"#define (\w+)\([^)]*\)[\s\\]+\1\(.*CHASSIS_(MESSAGE|BEFORE_LAST)_")
 NAMED = (("macro", r"#define (\w+)"),

@@ -10,6 +10,7 @@
 #include "http/internal.h"
 #include "http/origin.h"
 #include "http/protocols/gzip.h"
+#include "http/route_answer.h"
 #include "rpc/call_impl.h"
 #include "rpc/memory.h"
 #include "rpc/server_impl.h"
@@ -388,6 +389,12 @@ static void on_piece(struct chassis_call *call, struct chassis_view piece)
     watch_for_stall(f);
 }
 
+static int call_function(void *call, struct chassis_error *err)
+{
+    struct http_form *f = form_of_call(call);
+    return f->route.function(call, &f->form, err);
+}
+
 static void on_end(struct chassis_call *call)
 {
     struct chassis_error err = {0};
@@ -396,14 +403,18 @@ static void on_end(struct chassis_call *call)
         rpc_call_fail_once(call, &err);
         return;
     }
-    f->route.handle(call, &f->form);
+    if (f->route.function != NULL) {
+        http_run_function(call, call_function, call);
+    } else {
+        f->route.handle(call, &f->form);
+    }
 }
 
 /* Its body has no limit, because a size_t may be too small for that of the form. */
 struct chassis_http_route http_form_route(const struct chassis_form_route *route,
                                           struct chassis_arena *arena)
 {
-    CHASSIS_ASSERT(route->path != NULL && route->handle != NULL);
+    CHASSIS_ASSERT(route->path != NULL && (route->handle != NULL) != (route->function != NULL));
     CHASSIS_ASSERT(route->file_piece != NULL ||
                    (route->file_begin == NULL && route->file_end == NULL));
     CHASSIS_ASSERT(route->file_piece == NULL || route->upload_directory == NULL);
@@ -418,6 +429,10 @@ struct chassis_http_route http_form_route(const struct chassis_form_route *route
                                        .state_bytes = route->state_bytes,
                                        .bytes_per_s_min = route->bytes_per_s_min,
                                        .any_origin = route->any_origin,
+                                       .reach = route->function != NULL &&
+                                                        route->reach == CHASSIS_REACH_USUAL
+                                                    ? CHASSIS_REACH_EXACT
+                                                    : route->reach,
                                        .handle = http_form_mark,
                                        .open = on_open,
                                        .piece = on_piece,

@@ -117,7 +117,8 @@ static int add_message(const struct http2_stream *s, const void *message,
     struct chassis_buf plain = {0};
     size_t at = out->len;
     chassis_buf_append(out, head, sizeof head);
-    int rc = http_codec_encode(&s->grpc.codec, message, encoded, compressed ? &plain : out, err);
+    int rc = http_codec_encode(&s->grpc.codec, message, (struct dead_stack){0}, encoded,
+                               compressed ? &plain : out, err);
     if (compressed) {
         http_compress(chassis_buf_view(&plain), s->grpc.format, out);
         chassis_buf_fini(&plain);

@@ -33,14 +33,14 @@ static int print_encoded(const struct http_codec *codec, struct chassis_view enc
     return rc;
 }
 
-int http_codec_encode(const struct http_codec *codec, const void *message,
+int http_codec_encode(const struct http_codec *codec, const void *message, struct dead_stack dead,
                       struct chassis_view encoded, struct chassis_buf *out,
                       struct chassis_error *err)
 {
     if (codec->json) {
-        return message != NULL
-                   ? json_check_and_print(message, codec->types, codec->rpc->method->json, out, err)
-                   : print_encoded(codec, encoded, out, err);
+        return message != NULL ? json_check_and_print(message, dead, codec->types,
+                                                      codec->rpc->method->json, out, err)
+                               : print_encoded(codec, encoded, out, err);
     }
     if (message != NULL) {
         chassis_message_encode(message, out);

@@ -16,7 +16,7 @@ struct http_codec {
 };
 
 /* Appends an answer: `message` or, if it is NULL, `encoded`. */
-int http_codec_encode(const struct http_codec *codec, const void *message,
+int http_codec_encode(const struct http_codec *codec, const void *message, struct dead_stack dead,
                       struct chassis_view encoded, struct chassis_buf *out,
                       struct chassis_error *err);
 /* Gives a request to the call. After a failure the caller rejects the call. */

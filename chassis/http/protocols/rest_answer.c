@@ -3,6 +3,7 @@
 #include "base/utf8.h"
 #include "base/view.h"
 #include "base/wire.h"
+#include "http/error_page.h"
 #include "log/mistake.h"
 #include "proto/validate.h"
 #include "rpc/call_impl.h"
@@ -121,13 +122,20 @@ static unsigned ask_writer(const struct chassis_http_options *o,
     return status;
 }
 
-unsigned http_error_body(const struct http_exchange *x, const struct chassis_outcome *outcome,
+unsigned http_error_body(struct http_exchange *x, const struct chassis_outcome *outcome,
                          unsigned status, struct chassis_buf *out)
 {
     const struct chassis_http_options *o = &x->http->options;
     bool unknown_path = x->rpc == NULL && !x->listener->admin;
     status = status != 0 ? status : connect_http_status(outcome->code);
     bool unknown_file = (status == 404 && x->in_root_folder) || x->refuse != NULL;
+    if (o->error_page != NULL && x->rest == NULL && x->upgrade == NULL &&
+        (x->route != NULL || unknown_path)) {
+        unsigned chosen = http_write_error_page(x, outcome, status, out);
+        if (chosen != 0) {
+            return chosen;
+        }
+    }
     if (o->rest_errors != NULL && (x->rest != NULL || unknown_path || unknown_file)) {
         unsigned chosen = ask_writer(o, outcome, status, out);
         if (chosen != 0) {
@@ -187,7 +195,7 @@ void http_rest_frame(const struct http_exchange *x, struct chassis_view json,
 }
 
 /* A browser's EventSource connects again unless the page closes it. The event "end" tells it to. */
-void http_rest_end_stream(const struct http_exchange *x, const struct chassis_outcome *outcome,
+void http_rest_end_stream(struct http_exchange *x, const struct chassis_outcome *outcome,
                           struct chassis_buf *out)
 {
     bool events = x->frames == HTTP_FRAMES_EVENTS;

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/view.h"
 #include "http/web/cookie_text.h"
+#include "http/route_answer.h"
 #include "os/os.h"
 #include "rpc/call_impl.h"
 
@@ -90,6 +91,7 @@ void chassis_cookie_set_signed(struct chassis_call *call, const struct chassis_c
     cookie_encode_value(cookie->value, &value);
     cookie_sign(key, cookie->name != NULL ? cookie->name : "", expiry_s, &value);
     send_cookie(call, *cookie, &value);
+    http_make_private(call);
     chassis_buf_fini(&value);
 }
 

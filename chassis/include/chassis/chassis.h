@@ -170,4 +170,8 @@ const char *chassis_http_address(struct chassis *c);
 }
 #endif
 
+#ifdef CHASSIS_STRICT
+#include <chassis/strict.h>
+#endif
+
 #endif

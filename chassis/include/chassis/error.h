@@ -126,6 +126,20 @@ const char *chassis_error_text(const struct chassis_error *err);
         }                                                                                          \
     } while (0)
 
+/* The rest serves macros and generated code. */
+/* A copy that lives as long as a literal does (<chassis/short_names.h>), or `data` itself. */
+void *chassis_outlive_(const void *data, size_t len);
+/* Even without optimisation, no frame of such a function hides a variable of one that has returned. */
+#define CHASSIS_INLINE_ static inline __attribute__((always_inline))
+#if !defined(CHASSIS_STRICT)
+#define CHASSIS_MUST_USE_
+#elif defined(__clang__) || __GNUC__ < 11
+#define CHASSIS_MUST_USE_ __attribute__((warn_unused_result))
+#else /* only this one heeds a cast to void */
+#define CHASSIS_MUST_USE_ [[nodiscard]]
+#endif
+#define CHASSIS_HEED_(function) CHASSIS_MUST_USE_ __typeof__(function) function;
+
 #ifdef __cplusplus
 }
 #endif

@@ -40,6 +40,11 @@ void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_meth
  * fan-out is empty afterwards. */
 int chassis_fanout_run(struct chassis_fanout *fanout, struct chassis_error *err);
 
+/* The rest serves <chassis/strict.h>. */
+#ifdef CHASSIS_STRICT
+CHASSIS_HEED_(chassis_fanout_run)
+#endif
+
 #ifdef __cplusplus
 }
 #endif

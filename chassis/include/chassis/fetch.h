@@ -50,6 +50,11 @@ int chassis_fetch(struct chassis *c, const struct chassis_fetch *request,
                   struct chassis_arena *arena, unsigned *ret_status, struct chassis_view *ret_body,
                   struct chassis_error *err);
 
+/* The rest serves <chassis/strict.h>. */
+#ifdef CHASSIS_STRICT
+CHASSIS_HEED_(chassis_fetch)
+#endif
+
 #ifdef __cplusplus
 }
 #endif

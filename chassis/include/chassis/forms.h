@@ -1,18 +1,18 @@
 /* HTML forms and uploads: application/x-www-form-urlencoded and multipart/form-data.
  *
- *     static void greet(struct chassis_call *call, const struct chassis_form *form)
+ *     static int greet(struct chassis_call *call, const struct chassis_form *form, struct chassis_error *err)
  *     {
  *         const char *name = chassis_form_value(form, "name");
- *         chassis_http_answer(call, 200, "text/plain", chassis_view_str(name != NULL ? name : "you"));
+ *         return chassis_http_text(call, name != NULL ? name : "you");
  *     }
- *     chassis_with_form_route(c, &(struct chassis_form_route){.path = "/greet", .handle = greet});
+ *     chassis_with_form_route(c, &(struct chassis_form_route){"/greet", .function = greet});
  *
  * Give a route that takes files an `upload_directory`, and keep them with chassis_form_save. With
  * `file_piece` they come in pieces instead. Both slow the client down to the speed of the service.
  * Otherwise the whole form is kept in memory.
  * docs/reference/files-and-forms.md has the rules and limits.
  *
- * Invariants: `handle` runs only for a complete and valid form. The chassis answers any other with a
+ * Invariants: `function` or `handle` runs only for a complete and valid form. The chassis answers any other with a
  * 4xx. So with `file_piece`, keep files only in `handle`, and remove the others in chassis_call_on_end.
  * Threads: the handlers of a call run on workers, one at a time, and may block.
  * Ownership: a route is copied, its texts are borrowed. The form that `handle` gets and all texts live
@@ -80,6 +80,10 @@ struct chassis_form_route {
     /* Files wait here instead of in memory. Those that are not saved vanish with the call, also after
      * a crash. The service does not start unless it can write here. Not with `file_piece`. */
     const char *upload_directory;
+    /* Instead of `handle`. Both are as in struct chassis_http_route. */
+    int (*function)(struct chassis_call *call, const struct chassis_form *form,
+                    struct chassis_error *err);
+    enum chassis_reach reach;
 };
 /* Adds an HTTP route that reads a form. It has no deadline. */
 void chassis_with_form_route(struct chassis *c, const struct chassis_form_route *route);
@@ -87,6 +91,11 @@ void chassis_with_form_route(struct chassis *c, const struct chassis_form_route 
 /* Reads the body of an ordinary HTTP route as a form, with the defaults above. It is for a handler that
  * also needs the bytes, as to verify a signature. NULL: the call has been ended with an error. */
 const struct chassis_form *chassis_form_read(struct chassis_call *call);
+
+/* The rest serves <chassis/strict.h>. */
+#ifdef CHASSIS_STRICT
+CHASSIS_HEED_(chassis_form_save)
+#endif
 
 #ifdef __cplusplus
 }

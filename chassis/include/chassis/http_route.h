@@ -1,12 +1,15 @@
 /* HTTP of a service's own, beside its RPCs: webhooks, server-sent events, pages.
  *
- *     static void hello(struct chassis_call *call, const struct chassis_http_request *request)
+ *     static int hello(struct chassis_call *call, const struct chassis_http_request *request,
+ *                      struct chassis_error *err)
  *     {
  *         const char *name = chassis_http_query(call, "name");
- *         chassis_http_answer(call, 200, "text/plain", chassis_view_str(name != NULL ? name : "you"));
+ *         return name != NULL ? chassis_http_text(call, name) : chassis_http_redirect(call, "/");
  *     }
- *     chassis_with_http_route(c, &(struct chassis_http_route){
- *         .method = "GET", .path = "/hello", .handle = hello});
+ *     chassis_with_http_route(c, &(struct chassis_http_route){"GET", "/hello", .function = hello});
+ *
+ * A `function` answers and returns 0, or returns a status and so fails the call with `err`. If it returns 0
+ * without an answer, that is 204, or the end of an answer in pieces. A `handle` ends its call itself, now or later.
  *
  * A request is a call (<chassis/call.h>) with other functions to answer. Limits, access classes,
  * logs, metrics, trace context, deadline, cancellation and back-pressure work as for RPCs. Until
@@ -56,10 +59,17 @@ struct chassis_http_request {
     size_t n_headers;
 };
 
+/* Which paths a route takes whose own path has no parameters. */
+enum chassis_reach {
+    CHASSIS_REACH_USUAL,  /* exact for a route with a `function`, and a prefix for any other */
+    CHASSIS_REACH_EXACT,  /* "/events" alone */
+    CHASSIS_REACH_PREFIX, /* also "/events/" and "/events/orders" */
+};
+
 struct chassis_http_route {
     const char *method;
-    /* "/events": this path and everything below it ("/events/orders"). A segment in braces is a
-     * parameter, as in "/users/{id}/avatar": see <chassis/web.h>. */
+    /* A segment in braces is a parameter, as in "/users/{id}/avatar": see <chassis/web.h>. For a path
+     * without one, see `reach`. */
     const char *path;
     enum chassis_access access;
     bool never_blocks;     /* deprecated: the same as runs_on = CHASSIS_ON_QUEUE */
@@ -83,6 +93,10 @@ struct chassis_http_route {
     /* With a `scope`, a request other than GET, HEAD and OPTIONS that has a cookie or password is
      * refused if a page of another site has sent it. This accepts all sites, also for a form. */
     bool any_origin;
+    /* Instead of `handle`. */
+    int (*function)(struct chassis_call *call, const struct chassis_http_request *request,
+                    struct chassis_error *err);
+    enum chassis_reach reach;
 };
 
 /* A parameter of the query, percent-decoded; NULL if absent, the first if there are several. */
@@ -94,11 +108,41 @@ const char *chassis_http_query_name(const struct chassis_call *call, size_t i);
  * Here and below, a status outside 200 to 599, or a second one, fails the call with CHASSIS_INTERNAL. */
 void chassis_http_answer(struct chassis_call *call, unsigned status, const char *content_type,
                          struct chassis_view body);
+/* Answer with 200 and a text in UTF-8, plain or HTML. They return 0, for a function to return. */
+int chassis_http_text(struct chassis_call *call, const char *text);
+int chassis_http_html(struct chassis_call *call, const char *html);
+/* The same with 303, by which a browser gets `location` next. Never take a location from the client unchecked. */
+int chassis_http_redirect(struct chassis_call *call, const char *location);
 /* Status and headers of an answer that comes in pieces; they leave at once. */
 void chassis_http_begin(struct chassis_call *call, unsigned status, const char *content_type);
 /* The same with Content-Length: the pieces must add up to `bytes`. */
 void chassis_http_begin_sized(struct chassis_call *call, unsigned status, const char *content_type,
                               uint64_t bytes);
+
+/* ---- pages for failures ---- */
+
+/* A request that has failed. It lives until the writer returns. */
+struct chassis_http_failure {
+    const struct chassis_error *error; /* its code is one of gRPC's */
+    unsigned status;                   /* the usual one */
+    const char *method, *path;
+    bool wants_html; /* as a browser that follows a link or sends a form does, but not a script */
+};
+
+/* What the client gets for a failure: `html` with the failure's status, or a 303 to `location`. */
+struct chassis_http_error_page {
+    const char *html, *location;
+    struct chassis_arena *arena; /* for these texts */
+};
+
+/* Sets one text of the page, or none for the usual JSON. Escape the failure's texts, which may quote the
+ * client. It runs on any thread, and must neither block nor use a call. */
+typedef void (*chassis_error_page_fn)(const struct chassis_http_failure *failure,
+                                      struct chassis_http_error_page *page, void *data);
+struct chassis;
+/* `write` answers the failures of routes, forms and folders, also those before their handlers, and
+ * unknown paths. */
+void chassis_with_error_page(struct chassis *c, chassis_error_page_fn write, void *data);
 
 #ifdef __cplusplus
 }

@@ -1,13 +1,14 @@
 /* Short names, literals and lists of messages. See docs/guide/handlers.md.
  *
- *     res->total = shop_Money_new(.currency = "EUR", .cents = 450);
+ *     res->total = shop_Money(.currency = "EUR", .cents = 450);
  *     CHASSIS_APPEND(res, lines, shop_Line(.sku = "tea", .quantity = 2));
+ *     CHASSIS_SET(res, limit, 5);
  *
  * A generated header includes this one if CHASSIS_SHORT_NAMES is defined, as by
  * chassis_service(… SHORT_NAMES). With the prefix shop, a message Order then has:
  *
  *     shop_Order                the type; a nested type is shop_Order_Line
- *     shop_Order(.id = …)       a literal: a pointer to a message that lives until the end of the block
+ *     shop_Order(.id = …)       a literal: a pointer to a message, which borrows its strings and lists
  *     shop_Order_new(.id = …)   a deep copy of that in the answer arena of chassis_current()
  *     shop_Order_descriptor     its ProtobufCMessageDescriptor
  *     shop_Order_card_case      what the `…_case` of a oneof is if it has the field `card`
@@ -28,14 +29,18 @@
  * A consumer gets only a message that keeps its rules. The second form runs in
  * chassis_sql_transaction_once. …_cached fills `order`, with memory of the answer arena.
  *
+ * A literal lives until its handler has returned and the answer is sent. So it does in a route, a form, a
+ * consumer, background work, a cache's loader and a test. It ends with its block in a handler that sends a
+ * stream, on any other thread, and once a handler has made 1 MiB of literals and queries.
+ *
  * A literal gives each field that is zero its default, so a string of proto3 is "". A required number of
- * proto2 stays as it is. An optional field that is not zero counts as set. Name the `…_case` or `has_…`
- * of an optional number yourself, since a zero cannot be told from no value; the log reminds you once.
+ * proto2 stays as it is. An optional field that is not zero counts as set. Give an optional number
+ * by CHASSIS_SET, since a zero cannot be told from no value; the log reminds you once.
  *
  * The compiler also checks each `void *message` of the chassis' functions: it must point to a message,
  * or be a `void *`.
  *
- * Threads: any. …_new and CHASSIS_APPEND need a call or a test, and end the process without one.
+ * Threads: any. …_new, CHASSIS_APPEND and CHASSIS_BLOCK_ARENA need a call or a test, and end the process without one.
  */
 #ifndef CHASSIS_SHORT_NAMES_H
 #define CHASSIS_SHORT_NAMES_H
@@ -63,21 +68,49 @@ extern "C" {
         chassis_append_(&chassis_to_->base, &chassis_to_->field, &chassis_item_);                  \
     } while (0)
 
+/* Assigns a field of the message that `message` points to, and makes it count: it also sets the case of
+ * a oneof or an optional field, or a has_ flag. A NULL string or message unsets the field. */
+#define CHASSIS_SET(message, field, ...)                                                           \
+    do {                                                                                           \
+        __typeof__(&*(message)) const chassis_of_ = (message);                                     \
+        chassis_of_->field = (__VA_ARGS__);                                                        \
+        chassis_mark_set_(&chassis_of_->base, &chassis_of_->field, #field);                        \
+    } while (0)
+
+/* Gives the rest of the block an answer arena of its own, and frees that at the block's end. With it end
+ * the literals, lists and results that were made there, so put none of them into an older message.
+ *     for (…) {
+ *         CHASSIS_BLOCK_ARENA();
+ *         CHASSIS_TRY(shop_export_send(call, make_order(i)));
+ *     } */
+#define CHASSIS_BLOCK_ARENA()                                                                      \
+    struct chassis_block_arena_ *CHASSIS_JOIN_(chassis_block_, __LINE__)                           \
+        __attribute__((cleanup(chassis_end_block_), unused)) = chassis_begin_block_()
+
 /* In a literal: the repeated `field` borrows the list `list` of the message that `from` points to.
  *     rate_Request(CHASSIS_ITEMS(hotel_ids, near, ids)) */
 #define CHASSIS_ITEMS(field, from, list) .field = (from)->list, .n_##field = (from)->n_##list
 
 /* The rest serves the macros and the generated code. */
 void *chassis_literal_(ProtobufCMessage *message);
+void *chassis_complete_(ProtobufCMessage *message);
+void *chassis_outlive_deeply_(const ProtobufCMessage *message);
+void chassis_mark_set_(ProtobufCMessage *message, const void *member, const char *name);
+struct chassis_block_arena_ *chassis_begin_block_(void);
+void chassis_end_block_(struct chassis_block_arena_ **block);
 void *chassis_keep_(const void *message);
+char *chassis_keep_text_(const char *text, size_t len);
 void chassis_append_(ProtobufCMessage *message, const void *member, const void *item);
 struct chassis_any_message_ {
     int base;
 };
 
+#define CHASSIS_PASTE_(a, b) a##b
+#define CHASSIS_JOIN_(a, b)  CHASSIS_PASTE_(a, b)
 #define CHASSIS_LITERAL_(T, type, ...)                                                             \
     ((T *)chassis_literal_(&(T){.base = {.descriptor = &(type)}, __VA_ARGS__}.base))
-#define CHASSIS_NEW_(T, type, ...) ((T *)chassis_keep_(CHASSIS_LITERAL_(T, type, __VA_ARGS__)))
+#define CHASSIS_NEW_(T, type, ...)                                                                 \
+    ((T *)chassis_keep_(chassis_complete_(&(T){.base = {.descriptor = &(type)}, __VA_ARGS__}.base)))
 /* The item is copied, so it may point to const. */
 #define CHASSIS_ITEM_TYPE_(element, item)                                                          \
     __typeof__(__builtin_choose_expr(__builtin_classify_type(element) ==                           \
@@ -105,7 +138,7 @@ struct chassis_any_message_ {
      (m))
 
 #define CHASSIS_MESSAGE_FUNCTIONS_(T, type, its_rules)                                             \
-    static inline int T##_validate(const T *message, struct chassis_error *err)                    \
+    CHASSIS_MUST_USE_ static inline int T##_validate(const T *message, struct chassis_error *err)  \
     {                                                                                              \
         const struct chassis_message_rules *rules = its_rules;                                     \
         return rules != NULL ? (chassis_validate)(rules, message, err) : 0;                        \
@@ -145,8 +178,9 @@ struct chassis_any_message_ {
     {                                                                                              \
         return CHASSIS_CATCH(err, ((T##_load_fn)f)(key, (T *)message, err));                       \
     }                                                                                              \
-    static inline int T##_cached(struct chassis_cache *cache, const char *key, uint64_t ttl_ms,    \
-                                 T##_load_fn load, T *message, struct chassis_error *err)          \
+    CHASSIS_MUST_USE_ static inline int T##_cached(struct chassis_cache *cache, const char *key,   \
+                                                   uint64_t ttl_ms, T##_load_fn load, T *message,  \
+                                                   struct chassis_error *err)                      \
     {                                                                                              \
         return chassis_cache_get_message_(cache, key, ttl_ms, T##__load, (void (*)(void))load,     \
                                           &(type), message, err);                                  \

@@ -105,7 +105,7 @@ struct chassis_sql_value chassis_sql_now(void);
 #define CHASSIS_SQL_OPTIONAL(message, field)                                                       \
     ((message)->_##field##_case != 0 ? CHASSIS_SQL_1_((message)->field) : chassis_sql_null())
 
-/* CHASSIS_SQL_LIST(items, n) is a list as one value, until the end of the block. `items` is an array of
+/* CHASSIS_SQL_LIST(items, n) is a list as one value, and lives as long as a query. `items` is an array of
  * strings, doubles, enums or integers of 32 or 64 bits, such as a repeated field. It may be empty.
  * "id IN ($1)" and "id NOT IN ($1)" work on both engines. Elsewhere it is an array for PostgreSQL, and
  * the text of a JSON array for SQLite. */
@@ -119,7 +119,8 @@ struct chassis_sql_query {
     size_t n_values;
 };
 
-/* CHASSIS_SQL(text, values…) is a query that lives until the end of the block. The C type of each of
+/* CHASSIS_SQL(text, values…) is a query. It lives as long as a literal (<chassis/short_names.h>), and
+ * borrows its texts, bytes and items. The C type of each of
  * the up to 23 values decides: strings and views are text; integers, enums, bool, float and double
  * are themselves; a pointer to a Timestamp is a time; or it is a struct chassis_sql_value. */
 #define CHASSIS_SQL(...)                                                                           \
@@ -241,6 +242,10 @@ static inline struct chassis_sql_query chassis_sql_query_(const struct chassis_s
                                                           size_t n)
 {
     struct chassis_sql_query query = {(const char *)all[0].view.data, all + 1, n - 1};
+    if (n > 1) {
+        query.values =
+            (const struct chassis_sql_value *)chassis_outlive_(all + 1, (n - 1) * sizeof *all);
+    }
     return query;
 }
 static inline struct chassis_sql_value chassis_sql_same_(struct chassis_sql_value value)
@@ -256,7 +261,7 @@ static inline struct chassis_sql_value chassis_sql_items_(const struct chassis_s
 {
     struct chassis_sql_value value = chassis_sql_null();
     value.type = CHASSIS_SQL_ITEMS;
-    value.items = items;
+    value.items = (const struct chassis_sql_items *)chassis_outlive_(items, sizeof *items);
     return value;
 }
 /* clang-format off: tables */

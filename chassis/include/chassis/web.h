@@ -1,15 +1,14 @@
 /* What a web page needs: parameters in paths, cookies and escaping. See docs/guide/live-page.md.
  *
- *     static void greet(struct chassis_call *call, const struct chassis_http_request *request)
+ *     static int greet(struct chassis_call *call, const struct chassis_http_request *request,
+ *                      struct chassis_error *err)
  *     {
  *         struct chassis_arena *arena = chassis_call_answer_arena(call);
  *         const char *name = chassis_http_parameter(call, "name");
- *         char *page = chassis_arena_printf(arena, "<p>Hello, %s", chassis_escape_html(arena, name));
  *         chassis_cookie_set(call, &(struct chassis_cookie){.name = "greeted", .value = name});
- *         chassis_http_answer(call, 200, "text/html; charset=utf-8", chassis_view_str(page));
+ *         return chassis_http_html(call, chassis_arena_printf(arena, "<p>Hello, %s", chassis_escape_html(arena, name)));
  *     }
- *     chassis_with_http_route(c, &(struct chassis_http_route){
- *         .method = "GET", .path = "/greet/{name}", .handle = greet});
+ *     chassis_with_http_route(c, &(struct chassis_http_route){"GET", "/greet/{name}", .function = greet});
  *
  * docs/reference/routes-and-cookies.md has the rules and limits.
  *

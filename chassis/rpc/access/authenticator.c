@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "auth/jose.h"
+#include "base/scope.h"
 #include "base/view.h"
 #include "log/mistake.h"
 #include "os/blocked.h"
@@ -157,8 +158,11 @@ static void run(struct chassis_task *task)
 {
     struct authentication *a = chassis_container_of(task, struct authentication, task);
     struct chassis_call *call = a->call, *before = chassis_current_swap(call);
+    struct scope scope;
+    scope_begin(&scope, true);
     struct chassis_error err = {0};
     int rc = authenticate(a, &err);
+    scope_end(&scope);
     chassis_current_swap(before);
     set_busy(call, false);
     if (rc == 0 && chassis_call_cancelled(call)) {

@@ -439,12 +439,15 @@ static enum rpc_repeatable repeatable(const struct rpc_unary *u,
                : RPC_ONLY_UNSENT;
 }
 
-int rpc_request_check(const void *message, const char *path, struct chassis_error *err)
+int rpc_request_check(const void *message, struct dead_stack dead, const char *path,
+                      struct chassis_error *err)
 {
-    if (chassis_message_check(message, err) == 0) {
+    int rc = message_check_outgoing(message, dead, err);
+    if (rc == 0) {
         return 0;
     }
-    err->code = CHASSIS_INVALID_ARGUMENT; /* as the server would answer */
+    err->code =
+        rc == CHASSIS_MALFORMED ? CHASSIS_INVALID_ARGUMENT : rc; /* as a server refuses such text */
     return chassis_error_wrap(err, "request of '%s'", path);
 }
 
@@ -472,7 +475,7 @@ struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rp
     u->out.form = r->waiter != NULL ? RPC_BLOCKING : RPC_WITH_CALLBACK;
     int rc = rpc_outgoing_begin(&u->out, options, &u->error);
     if (rc == 0 && r->message != NULL) {
-        rc = rpc_request_check(r->message, r->path, &u->error);
+        rc = rpc_request_check(r->message, r->dead, r->path, &u->error);
     }
     u->request = rc == 0 ? rpc_payload_new(r->message, r->encoded) : NULL;
     u->repeatable = repeatable(u, r->method, options);

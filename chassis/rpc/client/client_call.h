@@ -13,6 +13,7 @@
 #ifndef CHASSIS_RPC_CLIENT_CALL_H
 #define CHASSIS_RPC_CLIENT_CALL_H
 
+#include "base/dead_stack.h"
 #include "rpc/client/outgoing.h"
 #include "rpc/client/window.h"
 
@@ -82,9 +83,14 @@ struct rpc_request {
     const void *message; /* or, if NULL, `encoded` */
     struct chassis_view encoded;
     struct rpc_wait_group *waiter; /* of the blocking form, whose `done` gets no decoded message */
+    struct dead_stack dead;        /* where `message` must not point */
 };
+/* chassis_stream_send, for another public function. */
+int rpc_stream_send(struct chassis_client_stream *stream, const void *message,
+                    struct dead_stack dead);
 /* Whether the message can be encoded. `err` is not NULL. */
-int rpc_request_check(const void *message, const char *path, struct chassis_error *err);
+int rpc_request_check(const void *message, struct dead_stack dead, const char *path,
+                      struct chassis_error *err);
 /* The result is valid only for the blocking form, until rpc_unary_collect. That form is not sent yet. */
 struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rpc_request *request,
                                   const struct chassis_call_options *options, chassis_reply_cb done,

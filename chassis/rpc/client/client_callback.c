@@ -36,11 +36,13 @@ static void start_with_callback(struct chassis_client *client, const struct rpc_
     }
 }
 
-void chassis_client_call(struct chassis_client *client, const struct chassis_method *method,
-                         const void *request, const struct chassis_call_options *options,
-                         chassis_reply_cb done, void *data)
+TAKES_DEAD_STACK void chassis_client_call(struct chassis_client *client,
+                                          const struct chassis_method *method, const void *request,
+                                          const struct chassis_call_options *options,
+                                          chassis_reply_cb done, void *data)
 {
-    const struct rpc_request r = {.method = method, .path = method->path, .message = request};
+    const struct rpc_request r = {
+        .method = method, .path = method->path, .message = request, .dead = DEAD_STACK()};
     start_with_callback(client, &r, options, done, data);
 }
 

@@ -5,6 +5,7 @@
 #include "os/os.h"
 #include "proto/check.h"
 #include "proto/message.h"
+#include "rpc/client/client_call.h"
 #include "rpc/client/client_stream.h"
 #include "rpc/relay.h"
 
@@ -430,21 +431,25 @@ static int send_message(struct chassis_client_stream *s, const void *message,
     return 0;
 }
 
-int chassis_stream_send(struct chassis_client_stream *stream, const void *message)
+int rpc_stream_send(struct chassis_client_stream *stream, const void *message,
+                    struct dead_stack dead)
 {
     struct chassis_error err;
-    if (message != NULL && chassis_message_check(message, &err) != 0) {
+    if (message != NULL && rpc_request_check(message, dead, stream->out.path, &err) != 0) {
         pthread_mutex_lock(&stream->lock);
         if (stream->local_code == 0) { /* `closed` tells, also if the result is ignored */
-            stream->local_code =
-                chassis_error_set(&stream->error, CHASSIS_INVALID_ARGUMENT, "request of '%s': %s",
-                                  stream->out.path, err.text);
+            stream->local_code = chassis_error_set(&stream->error, err.code, "%s", err.text);
         }
         pthread_mutex_unlock(&stream->lock);
         rpc_client_op_cancel(&stream->op);
         return CHASSIS_CANCELLED;
     }
     return send_message(stream, message, chassis_view(NULL, 0));
+}
+
+TAKES_DEAD_STACK int chassis_stream_send(struct chassis_client_stream *stream, const void *message)
+{
+    return rpc_stream_send(stream, message, DEAD_STACK());
 }
 
 int chassis_stream_send_bytes(struct chassis_client_stream *stream, struct chassis_view encoded)

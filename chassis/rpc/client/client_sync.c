@@ -97,10 +97,12 @@ static void read_own_answer(const struct rpc_unary *u)
     }
 }
 
-int chassis_client_call_sync(struct chassis_client *client, const struct chassis_method *method,
-                             const void *request, const struct chassis_call_options *options,
-                             struct chassis_arena *arena, void **ret_response,
-                             struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_client_call_sync(struct chassis_client *client,
+                                              const struct chassis_method *method,
+                                              const void *request,
+                                              const struct chassis_call_options *options,
+                                              struct chassis_arena *arena, void **ret_response,
+                                              struct chassis_error *err)
 {
     CHASSIS_TRY(rpc_client_use(&client, method->path, err));
     CHASSIS_TRY(arena_use_default(&arena, err));
@@ -112,7 +114,8 @@ int chassis_client_call_sync(struct chassis_client *client, const struct chassis
     }
     struct rpc_wait_group group = {.pending = 1};
     os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);
-    const struct rpc_request r = {method, method->path, request, .waiter = &group};
+    const struct rpc_request r = {method, method->path, request, .waiter = &group,
+                                  .dead = DEAD_STACK()};
     struct rpc_unary *u = rpc_unary_start(client, &r, options, sync_done, &w);
     w.unary = u;
     struct chassis_queue one;
@@ -185,10 +188,12 @@ static bool copy_headers(struct chassis_call_options *o, struct chassis_arena *a
     return fits;
 }
 
-void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_method *method,
-                        struct chassis_client *client, const void *request,
-                        const struct chassis_call_options *options, struct chassis_arena *arena,
-                        void *ret_response, struct chassis_error *err)
+TAKES_DEAD_STACK void chassis_fanout_add(struct chassis_fanout *fanout,
+                                         const struct chassis_method *method,
+                                         struct chassis_client *client, const void *request,
+                                         const struct chassis_call_options *options,
+                                         struct chassis_arena *arena, void *ret_response,
+                                         struct chassis_error *err)
 {
     struct chassis_error why = {0};
     if (ret_response != NULL) {
@@ -196,7 +201,7 @@ void chassis_fanout_add(struct chassis_fanout *fanout, const struct chassis_meth
     }
     if (rpc_client_use(&client, method->path, &why) != 0 || arena_use_default(&arena, &why) != 0 ||
         rpc_client_check_may_wait(client, method->path, &why) != 0 ||
-        (request != NULL && rpc_request_check(request, method->path, &why) != 0)) {
+        (request != NULL && rpc_request_check(request, DEAD_STACK(), method->path, &why) != 0)) {
         refuse(fanout, &why, err);
         return;
     }

@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/scope.h"
 #include "base/view.h"
 #include "log/mistake.h"
 #include "rpc/client/transport.h"
@@ -195,8 +196,11 @@ static void run_here(void (*test)(struct chassis_test *t))
     rpc_second_answer_hook = on_second_answer;
     exchanges_open(run.seed % 2 == 0 ? LATENCY_NS : 0);
     fakes_open();
+    struct scope scope;
+    scope_begin(&scope, true);
     test(&kit);
     service_stop();
+    scope_end(&scope);
     fakes_close();
     exchanges_close();
     if (postgres_schemas() != NULL) {

@@ -7,13 +7,13 @@
 #include <unistd.h>
 
 #include "base/arena_checks.h"
-#include "proto/member.h"
+#include "proto/check.h"
 #include "rpc/context.h"
 #include "rpc/functions.h"
 #include "runtime/crash/handler.h"
 #include "testing/kit/kit.h"
 
-enum { QUARANTINE_BLOCKS = 256, FREED_BYTE = 0xdd, DEPTH_MAX = 512 };
+enum { QUARANTINE_BLOCKS = 256, FREED_BYTE = 0xdd };
 
 /* ---- memory of calls that have ended ---- */
 
@@ -28,92 +28,11 @@ static void overwrite_block(void *block, size_t len)
     free(atomic_exchange(&quarantine[n++ % QUARANTINE_BLOCKS], block));
 }
 
-/* ---- responses that point into a function that has returned ---- */
+/* ---- messages that point into a function that has returned ---- */
 
-struct search {
-    uintptr_t low, high; /* the dead part of the stack */
-    unsigned depth;
-    bool endless; /* the server refuses such a message */
-};
-
-static const char *find_in_message(struct search *s, const ProtobufCMessage *message);
-
-static bool is_dead(const struct search *s, const void *pointer)
+static void fail_for_dead_field(const char *text)
 {
-    return (uintptr_t)pointer >= s->low && (uintptr_t)pointer < s->high;
-}
-
-/* These return the rest of the path to a dead pointer, or NULL. */
-static const char *find_in_value(struct search *s, ProtobufCType type, const void *member)
-{
-    if (type == PROTOBUF_C_TYPE_BYTES) {
-        const ProtobufCBinaryData *bytes = member;
-        return bytes->len != 0 && is_dead(s, bytes->data) ? "" : NULL;
-    }
-    if (type != PROTOBUF_C_TYPE_STRING && type != PROTOBUF_C_TYPE_MESSAGE) {
-        return NULL;
-    }
-    const void *value = *(const void *const *)member;
-    if (is_dead(s, value)) {
-        return "";
-    }
-    return type == PROTOBUF_C_TYPE_MESSAGE && value != NULL ? find_in_message(s, value) : NULL;
-}
-
-static const char *find_in_field(struct search *s, const ProtobufCMessage *message,
-                                 const ProtobufCFieldDescriptor *field)
-{
-    const void *member = at_offset(message, field->offset);
-    if (field->label != PROTOBUF_C_LABEL_REPEATED) {
-        return member_is_own(message, field) ? find_in_value(s, field->type, member) : NULL;
-    }
-    const void *items = *(const void *const *)member;
-    size_t n = items != NULL ? member_count(message, field) : 0;
-    if (n != 0 && is_dead(s, items)) {
-        return "";
-    }
-    for (size_t i = 0; i < n; i++) {
-        const char *rest = find_in_value(s, field->type, member_item(message, field, i));
-        if (rest != NULL) {
-            return chassis_test_format(&kit, "[%zu]%s", i, rest);
-        }
-    }
-    return NULL;
-}
-
-static const char *find_in_message(struct search *s, const ProtobufCMessage *message)
-{
-    const ProtobufCMessageDescriptor *type = message->descriptor;
-    s->endless |= ++s->depth > DEPTH_MAX;
-    for (unsigned i = 0; type != NULL && !s->endless && i < type->n_fields; i++) {
-        const char *rest = find_in_field(s, message, &type->fields[i]);
-        if (rest != NULL) {
-            return chassis_test_format(&kit, ".%s%s", type->fields[i].name, rest);
-        }
-    }
-    s->depth--;
-    return NULL;
-}
-
-static void check_response(const struct chassis_call *call, const void *message,
-                           const void *live_stack)
-{
-    pthread_attr_t attributes;
-    void *low;
-    size_t size;
-    if (message == NULL || pthread_getattr_np(pthread_self(), &attributes) != 0) {
-        return;
-    }
-    pthread_attr_getstack(&attributes, &low, &size);
-    pthread_attr_destroy(&attributes);
-    struct search search = {.low = (uintptr_t)low, .high = (uintptr_t)live_stack};
-    const char *path = find_in_message(&search, message);
-    if (path != NULL) {
-        kit_fail("field '%s' of the response of %s points into the stack of a function that has "
-                 "returned: allocate it in chassis_call_answer_arena(call), as the _new form of a "
-                 "literal and CHASSIS_APPEND do",
-                 path + 1, chassis_call_method(call)->path);
-    }
+    kit_fail("%s", text);
 }
 
 /* ---- crashes ---- */
@@ -165,7 +84,7 @@ void mistakes_watch(void)
     snprintf(program, sizeof program, "/proc/%d/exe", (int)getpid());
     crash_handler_install(
         &(struct crash_options){.version = "", .format = CRASH_CONSOLE, .recorded = print_stack});
-    rpc_response_hook = check_response;
+    message_dead_hook = fail_for_dead_field;
     test_thread = pthread_self();
     rpc_spare_call_hook = lend_call;
     if (!arena_has_sanitizer()) { /* which does better */

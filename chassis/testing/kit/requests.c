@@ -187,6 +187,8 @@ static void open_server(struct chassis *c)
         .n_origins = c->settings.origins.n,
         .rest_errors = c->rest_errors,
         .rest_errors_data = c->rest_errors_data,
+        .error_page = c->error_page,
+        .error_page_data = c->error_page_data,
         .name = c->settings.name,
         .version = runtime_version(),
         .body_bytes_max = c->settings.message_bytes_max,

@@ -4,6 +4,7 @@ chassis_service(NAME kiosk SOURCES kiosk.c TESTS kiosk_test.c)
 set_source_files_properties(kiosk_test.c PROPERTIES COMPILE_DEFINITIONS SOURCE="${PROJECT_SOURCE_DIR}")
 
 chassis_test(NAME web KIND unit SOURCES web_test.c LIBS chassis::test ARGS --seeds 3)
+chassis_test(NAME route_functions KIND unit SOURCES functions_test.c LIBS chassis::test ARGS --seeds 3)
 
 add_library(remote_disk MODULE remote_disk.c)
 target_link_libraries(remote_disk PRIVATE draft_options)

@@ -168,16 +168,16 @@ static void failures_and_large_values_are_not_stored(void **state)
 
 static void the_least_recently_used_and_the_expired_go(void **state)
 {
-    const struct cache_key a = {V("a"), 1}, b = {V("b"), 1}, c = {V("c"), 1};
+    const struct cache_key a = {V("a"), 1, 0}, b = {V("b"), 1, 0}, c = {V("c"), 1, 0};
     const struct chassis_view value = V(test_repeat("x", 400));
     struct cache_lru lru;
     cache_lru_init(&lru, 1100);
     assert_true(cache_lru_set(&lru, a, value, 100) && cache_lru_set(&lru, b, value, 100));
-    assert_true(cache_lru_get(&lru, a, 0, test_buf()));
+    assert_int_equal(cache_lru_get(&lru, a, 0, test_buf()), CACHE_HIT);
     assert_true(cache_lru_set(&lru, c, value, 200));
-    assert_false(cache_lru_get(&lru, b, 0, test_buf()));
-    assert_true(cache_lru_get(&lru, a, 99, test_buf()));
-    assert_false(cache_lru_get(&lru, a, 100, test_buf()));
+    assert_int_equal(cache_lru_get(&lru, b, 0, test_buf()), CACHE_MISS);
+    assert_int_equal(cache_lru_get(&lru, a, 99, test_buf()), CACHE_HIT);
+    assert_int_equal(cache_lru_get(&lru, a, 100, test_buf()), CACHE_MISS);
     cache_lru_delete(&lru, c);
     assert_int_equal(lru.bytes, 0);
     cache_lru_fini(&lru);

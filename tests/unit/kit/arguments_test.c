@@ -330,8 +330,8 @@ static void pass_on_absent_message(struct chassis_call *call)
     struct chassis_buf buf = {0};
     chassis_encode(NULL, &buf);
     EQUAL(chassis_to_json(NULL, &buf, NULL), CHASSIS_MALFORMED);
-    EQUAL(chassis_event_set(&(struct chassis_event){0}, NULL, NULL, NULL), CHASSIS_MALFORMED);
-    EQUAL(chassis_record_set(service, "k", NULL, NULL, NULL, NULL), CHASSIS_MALFORMED);
+    EQUAL(chassis_event_set(&(struct chassis_event){0}, NULL, NULL, NULL), CHASSIS_INTERNAL);
+    EQUAL(chassis_record_set(service, "k", NULL, NULL, NULL, NULL), CHASSIS_INTERNAL);
     EQUAL(kit__v1__order__validate(NULL, NULL), CHASSIS_MALFORMED);
     CHECK(buf.len == 0 && chassis_call_encoded(call).len == 0);
     chassis_call_add_detail(call, NULL);

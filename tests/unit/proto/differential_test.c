@@ -193,12 +193,13 @@ static void printing_finds_the_flaws_that_a_check_finds(void **state)
         chassis_arena_init(&arena, NULL, 0, 0);
         const ProtobufCMessage *message = random_message(ALL, 1);
         unsigned style = random_style();
-        int rc = chassis_message_check(message, &want_err);
+        int rc = message_check_outgoing(message, (struct dead_stack){0}, &want_err);
         flawed += rc != 0;
         if (rc == 0) {
             rc = json_print_by_wire(message, NULL, style, 1, &want, &want_err);
         }
-        if (json_check_and_print(message, NULL, style, &got, &got_err) != rc ||
+        if (json_check_and_print(message, (struct dead_stack){0}, NULL, style, &got, &got_err) !=
+                rc ||
             !chassis_view_eq(chassis_buf_view(&got), chassis_buf_view(&want))) {
             fail_msg("seed %u: '%s', not '%s'", seed, got_err.text, want_err.text);
         }

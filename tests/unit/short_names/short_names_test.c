@@ -4,8 +4,6 @@
 #include <chassis/test.h>
 #include <edges.chassis.h>
 
-#include "rpc/functions.h"
-
 void setup(struct chassis *c);
 extern int (*chosen)(struct chassis_call *call, edges_Item *res, struct chassis_error *err);
 extern struct chassis_client *other;
@@ -65,7 +63,7 @@ static void a_new_message_outlives_its_function(struct chassis_test *t)
 
 FUNCTION(return_literal)
 {
-    res->box = edges_Box(.label = "gone");
+    res->box = edges_Box(.label = "kept");
     return 0;
 }
 
@@ -84,19 +82,11 @@ FUNCTION(return_inner_literal)
     return 0;
 }
 
-/* The kit's own search would fail the test, and AddressSanitizer would end it. */
-static void a_literal_in_a_response_fails_the_call(struct chassis_test *t)
+static void a_literal_outlives_its_function(struct chassis_test *t)
 {
-    chassis_test_chassis(t);
-    rpc_response_hook = NULL;
-#ifndef __SANITIZE_ADDRESS__
-    expect(t, return_literal, CHASSIS_INTERNAL, "field 'box' is a literal");
-    expect(t, return_inner_literal, CHASSIS_INTERNAL, "field 'box' is a literal");
-    expect(t, return_listed_literal, CHASSIS_INTERNAL, "field 'parts' is a literal");
-#else
-    (void)return_listed_literal, (void)return_literal, (void)return_inner_literal;
-#endif
-    expect(t, fill_fields, 0, NULL);
+    expect(t, return_literal, 0, "{\"box\":{\"label\":\"kept\"}}");
+    expect(t, return_inner_literal, 0, "{\"voucher\":{\"box\":{}}}");
+    expect(t, return_listed_literal, 0, "{\"parts\":[{}]}");
 }
 
 /* ---- lists ---- */
@@ -279,5 +269,5 @@ static void a_slip_fails_one_call(struct chassis_test *t)
 }
 
 CHASSIS_TEST_MAIN(setup, a_literal_has_the_defaults, a_name_that_is_taken_yields,
-                  a_new_message_outlives_its_function, a_literal_in_a_response_fails_the_call,
-                  lists_grow, a_broken_stream_is_not_overlooked, a_slip_fails_one_call)
+                  a_new_message_outlives_its_function, a_literal_outlives_its_function, lists_grow,
+                  a_broken_stream_is_not_overlooked, a_slip_fails_one_call)

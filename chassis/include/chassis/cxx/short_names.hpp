@@ -5,18 +5,21 @@
 
 extern "C++" {
 #include <cstddef>
+#include <string_view>
 #include <type_traits>
 
-/* Owns a deep copy of a literal, whose temporaries end sooner. The message itself is within the object,
- * so that the chassis can tell if a response points to it. */
+/* Points to a deep copy of a literal, whose temporaries end sooner. Where a literal cannot outlive its
+ * block, the copy is within the object, so that the chassis can tell if a response points to it. */
 template <typename T> class chassis_literal_object_
 {
   public:
     explicit chassis_literal_object_(T &fields)
     {
         chassis_arena_init(&arena_, first_, sizeof first_, 0);
+        chassis_complete_(&fields.base);
+        void *copy = chassis_outlive_deeply_(&fields.base);
         message_ =
-            static_cast<T *>((chassis_message_copy)(chassis_literal_(&fields.base), &arena_));
+            static_cast<T *>(copy != nullptr ? copy : (chassis_message_copy)(&fields, &arena_));
     }
     chassis_literal_object_(const chassis_literal_object_ &) = delete;
     ~chassis_literal_object_()
@@ -37,6 +40,12 @@ template <typename T> class chassis_literal_object_
     struct chassis_arena arena_;
     T *message_;
 };
+
+/* A copy of the text in the answer arena of chassis_current(), for a field of a response. */
+inline char *chassis_answer_text(std::string_view text)
+{
+    return chassis_keep_text_(text.data(), text.size());
+}
 
 template <typename T> T *chassis_message_(T *message)
 {
@@ -67,6 +76,15 @@ void chassis_append_to_(ProtobufCMessage *message, E *const &list, const chassis
 #undef CHASSIS_APPEND
 #undef CHASSIS_LITERAL_
 #undef CHASSIS_MESSAGE_
+#undef CHASSIS_NEW_
+#undef CHASSIS_SET
+#define CHASSIS_NEW_(T, type, ...) ((T *)chassis_keep_(CHASSIS_LITERAL_(T, type, __VA_ARGS__)))
+#define CHASSIS_SET(message, field, ...)                                                           \
+    do {                                                                                           \
+        auto *const chassis_of_ = &*(message);                                                     \
+        chassis_of_->field = (__VA_ARGS__);                                                        \
+        chassis_mark_set_(&chassis_of_->base, &chassis_of_->field, #field);                        \
+    } while (0)
 #define CHASSIS_MESSAGE_(m) chassis_message_(m)
 #define CHASSIS_APPEND(message, field, ...)                                                        \
     do {                                                                                           \

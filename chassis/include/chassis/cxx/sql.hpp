@@ -83,10 +83,11 @@ template <typename... T> class chassis_sql_statement_
         chassis_sql_value value = argument.value;
         if (value.type == CHASSIS_SQL_ITEMS) {
             lists_[n_] = *value.items;
-            value.items = &lists_[n_];
+            value = chassis_sql_items_(&lists_[n_]);
         } else if (value.type == CHASSIS_SQL_TEXT && argument.temporary) {
             texts_[n_].assign(reinterpret_cast<const char *>(value.view.data), value.view.len);
-            value.view = chassis_view(texts_[n_].c_str(), value.view.len);
+            value.view = chassis_view(chassis_outlive_(texts_[n_].c_str(), value.view.len + 1),
+                                      value.view.len);
         }
         values_[n_++] = value;
     }

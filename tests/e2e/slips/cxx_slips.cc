@@ -1,0 +1,58 @@
+// The slips of a C++ author who writes what the guide shows for C.
+#include "slips.h"
+
+#include <string>
+
+extern "C" {
+
+SLIP(cxx_literal_as_pointer)
+{
+    std::string unit = "EUR";
+    till_Sum *sum = till_Sum(.unit = unit.data(), .cents = 450);
+    unit = "USD";
+    MIRROR(till_Bill(.sum = sum));
+}
+
+SLIP(cxx_literal_in_answer)
+{
+    res->sum = till_Sum(.unit = std::string("EUR").data(), .cents = 450);
+    return 0;
+}
+
+SLIP(cxx_long_literal_changed)
+{
+    till_Row *row = till_Row(.name = std::string(400, 'x').data());
+    row->count = 2;
+    CHASSIS_APPEND(res, rows, row);
+    return 0;
+}
+
+SLIP(cxx_query_in_branch)
+{
+    chassis_sql_query query = CHASSIS_SQL("SELECT 'none' AS id");
+    if (req->count != 0) {
+        query = CHASSIS_SQL("SELECT $1 AS id", std::string(req->text));
+    }
+    return chassis_sql_get(db, query, nullptr, res, err);
+}
+
+SLIP(cxx_text_copied)
+{
+    CHASSIS_SET(res, note, chassis_answer_text(std::string(100, 'x')));
+    return 0;
+}
+
+SLIP(cxx_short_string)
+{
+    std::string id = req->count != 0 ? "short" : "";
+    res->id = id.data();
+    return 0;
+}
+
+SLIP(cxx_long_string)
+{
+    std::string id = std::string(100, 'x') + req->text;
+    res->id = id.data();
+    return 0;
+}
+}
