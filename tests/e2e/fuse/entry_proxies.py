@@ -10,7 +10,7 @@ import lib  # noqa: F401
 from application import Application
 from certificates import Authority
 from door import Door
-from e2e import check, main, processes, run, wait_for
+from e2e import check, dctl, main, processes, run, wait_for
 from probed import register
 from proxy import both_proxies, differs
 from raw_websocket import TEXT, Socket
@@ -117,6 +117,12 @@ def an_authorization_server_knows_that_a_proxy_asks(running):
     door.add({"name": "app", "external_auth": {**guard.targets[0], "timeout": "60s"}})
     seen = json.loads(door.ask("/").body)["headers"]
     check(marks == [["1"]] and seen["x-draft-proxy"] == ["1"], f"it gets the mark, like the target: {marks}")
+    for name in ("x_draft_proxy", "x-draft_proxy", "x_forwarded_for", "x_forwarded_proto", "content_length",
+                 "transfer_encoding", "x_user"):
+        done = dctl(door.fuse.address, "routes", "add", "other", "--host=other.test", "--service=other",
+                    "--auth=login", f"--auth-copy={name}")
+        check(("proxy's own header" in done.err) == (name != "x_user") == (done.code != 0),
+              f"a login cannot remove the mark and its like by another spelling: {name} {done.err}")
 
 
 main(usual_clients_are_served, a_dead_instance_fails_no_request,

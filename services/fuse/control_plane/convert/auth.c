@@ -36,11 +36,36 @@ static const char *check_sent(const char *name)
                                     : fuse_check_changed_header(name);
 }
 
+static const char *check_replaced(const char *name)
+{
+    return strcmp(name, "x-forwarded-for") == 0 ? "is the proxy's own to write"
+                                                : fuse_check_changed_header(name);
+}
+
+/* A copied header is removed from requests in all its spellings (forwarding.h). So "x_draft_proxy" would
+ * remove the mark that keeps the rights of the proxy's certificate from a client. */
+static bool is_other_spelling_of_own_header(const char *name)
+{
+    char dashed[32]; /* the proxy's own names are shorter */
+    if (strchr(name, '_') == NULL || strlen(name) >= sizeof dashed) {
+        return false;
+    }
+    for (size_t i = 0; i <= strlen(name); i++) {
+        dashed[i] = (char)(name[i] == '_' ? '-' : name[i]);
+    }
+    return check_replaced(dashed) != NULL || strcmp(dashed, "x-forwarded-proto") == 0 ||
+           strcmp(dashed, "x-forwarded-host") == 0;
+}
+
 static const char *check_copied(const char *name)
 {
-    return strcmp(name, "*") == 0                 ? "stands for all: give it alone"
-           : strcmp(name, "x-forwarded-for") == 0 ? "is the proxy's own to write"
-                                                  : fuse_check_changed_header(name);
+    if (strcmp(name, "*") == 0) {
+        return "stands for all: give it alone";
+    }
+    const char *wrong = check_replaced(name);
+    return wrong == NULL && is_other_spelling_of_own_header(name)
+               ? "would remove the proxy's own header of that name with '-': use another name"
+               : wrong;
 }
 
 static unsigned convert_headers(struct fuse_converting *c, const char *field, char **names,
