@@ -144,6 +144,28 @@ struct fuse_header_names fuse_logins_list_removed(const struct fuse_logins *logi
     return names;
 }
 
+const char *fuse_logins_find_newly_removed(const struct fuse_logins *logins,
+                                           const struct fuse_route *route,
+                                           const struct fuse_route *other)
+{
+    if (!fuse_logins_has_headers(route) || !fuse_routes_share_a_target(route, other)) {
+        return NULL;
+    }
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    const struct fuse_header_names removed = fuse_logins_list_removed(logins, other, &arena);
+    const struct fuse_auth *auth = route->filters->auth;
+    const char *found = NULL;
+    for (unsigned i = 0; found == NULL && i < auth->n_response_headers; i++) {
+        const char *name = auth->response_headers[i];
+        if (is_removed(other, name) && !has_name(removed.items, removed.n, name)) {
+            found = name;
+        }
+    }
+    chassis_arena_fini(&arena);
+    return found;
+}
+
 const char *fuse_logins_find_kept(const struct fuse_route *guarded, const struct fuse_route *other)
 {
     const struct fuse_auth *auth = guarded->filters->auth;

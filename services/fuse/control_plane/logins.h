@@ -30,6 +30,10 @@ void fuse_logins_fini(struct fuse_logins *logins);
 struct fuse_header_names fuse_logins_list_removed(const struct fuse_logins *logins,
                                                   const struct fuse_route *route,
                                                   struct chassis_arena *arena);
+/* A header that `other` does not remove yet, and would once `route` is added. NULL = none. */
+const char *fuse_logins_find_newly_removed(const struct fuse_logins *logins,
+                                           const struct fuse_route *route,
+                                           const struct fuse_route *other);
 /* True if the route's login names headers to set, so that a change of the route changes others. */
 bool fuse_logins_has_headers(const struct fuse_route *route);
 /* A header that the login of `guarded` sets, and that `other` still passes on from the client: a

@@ -105,5 +105,27 @@ def a_service_gets_no_path_of_the_console_and_learns_no_other_host(running):
     check("route 'hidden'" in p.dctl("routes", "get", "shop").err, "an operator sees the name")
 
 
+def a_login_removes_no_header_on_the_hosts_of_others(running):
+    p = Platform(running, "fuse")
+    p.enable()
+    team = p.caller("team", "WRITE_ROUTES *.team.example", "FIND_SERVICES *")
+
+    def add(header, service="shop"):
+        route = {"name": "login", "match": {"host": "a.team.example"}, "targets": [{"service": service}],
+                 "external_auth": {"service": "login", "response_headers": [header]}}
+        return team.call(p.fuse, f"{NETWORKING}/AddRoute", {"route": route})
+    p.dctl("routes", "add", "own", "--host=b.team.example", "--service=shop")
+    check(add("x-api-key")[0] == add("x-user")[0] == "OK", "it may change the routes of its own hosts")
+    p.dctl("routes", "add", "other", "--host=hidden.example", "--service=shop")
+    code, text = add("x-api-key")
+    check(code == "PERMISSION_DENIED" and "'x-api-key'" in text and "hidden" not in text,
+          f"but not those of another: {code} {text}")
+    check(team.call(p.fuse, f"{ROUTING}/Rollback", {"name": "login"})[0] == "PERMISSION_DENIED",
+          "nor by a rollback")
+    check(add("x-user")[0] == add("x-api-key", "next")[0] == "OK",
+          "a header that is removed already, or one for another target, needs no further right")
+
+
 main(a_service_declares_only_its_own_routes, a_service_cannot_get_around_a_guard,
-     a_service_gets_no_path_of_the_console_and_learns_no_other_host)
+     a_service_gets_no_path_of_the_console_and_learns_no_other_host,
+     a_login_removes_no_header_on_the_hosts_of_others)

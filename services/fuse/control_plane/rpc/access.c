@@ -4,7 +4,9 @@
 #include "base/view.h"
 #include "../checks/overlap.h"
 #include "../convert/convert.h"
+#include "../logins.h"
 #include "../record.h"
+#include "rpc.h"
 
 #define NETWORKING "/core.control_plane.networking.v1.NetworkingService/"
 #define ROUTES     "/draft.routing.v1.RoutingService/"
@@ -115,6 +117,44 @@ bool fuse_may_expose(struct chassis_call *call, const struct fuse_route *route)
     return may;
 }
 
+struct removal_search {
+    struct chassis_call *call;
+    const struct fuse_route *route;
+    struct fuse_logins logins;
+    const char *header; /* the result; NULL = none */
+};
+
+static bool find_foreign_removal(const struct fuse_entry *entry, void *data)
+{
+    struct removal_search *s = data;
+    const struct access_need need = need_of(ACCESS_WRITE_ROUTES, entry->route->host);
+    const char *header = fuse_logins_find_newly_removed(&s->logins, s->route, entry->route);
+    if (header != NULL && !access_passes(s->call, &need)) {
+        s->header = header;
+    }
+    return s->header == NULL;
+}
+
+bool fuse_may_remove_headers(struct chassis_call *call, const struct fuse_route *route)
+{
+    if (!fuse_logins_has_headers(route) || fuse_writes_all(call)) {
+        return true;
+    }
+    const struct fuse_rpc *rpc = chassis_call_data(call);
+    struct removal_search s = {.call = call, .route = route};
+    fuse_logins_init(&s.logins, rpc->model);
+    fuse_model_each_route(rpc->model, find_foreign_removal, &s);
+    fuse_logins_fini(&s.logins);
+    if (s.header != NULL) { /* the caller may have no right to read the other host */
+        chassis_call_fail(call, CHASSIS_PERMISSION_DENIED,
+                          "its login would remove '%s' on a route of another host to the same "
+                          "target: that needs 'write' on that host too, or an operator must add "
+                          "route '%s' first, with dctl routes add",
+                          s.header, route->name);
+    }
+    return s.header == NULL;
+}
+
 bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_version *version)
 {
     struct fuse_record record;
@@ -126,7 +166,8 @@ bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_versio
     const struct fuse_route *route = fuse_record_decode(version->encoded, &record, &err) == 0
                                          ? fuse_route_of_bytes(record.route, &problems)
                                          : NULL;
-    bool may = route == NULL || fuse_may_expose(call, route);
+    bool may =
+        route == NULL || (fuse_may_expose(call, route) && fuse_may_remove_headers(call, route));
     fuse_route_unref(route);
     return may;
 }

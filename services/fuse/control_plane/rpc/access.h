@@ -19,6 +19,8 @@ bool fuse_may_use_version(struct chassis_call *call, const struct fuse_stored_ve
                           bool (*may)(struct chassis_call *call, const char *host));
 /* A route leads only to the caller's own service, and to those that it may find or register. */
 bool fuse_may_expose(struct chassis_call *call, const struct fuse_route *route);
+/* A login changes the other routes to its targets (logins.h), so the caller must be able to write those. */
+bool fuse_may_remove_headers(struct chassis_call *call, const struct fuse_route *route);
 /* Whether the caller could add this version as a new route. */
 bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_version *version);
 /* For a route of which fuse_declares_only holds: whether it takes nothing from others or from

@@ -55,7 +55,8 @@ static void submit(struct chassis_call *call, const char *name, fuse_result_cb d
         write.keeps_match = true;
     } else if ((present != NULL && !fuse_may_write(call, present->route->host)) ||
                (write.route != NULL &&
-                !(fuse_may_write(call, write.route->host) && fuse_may_expose(call, write.route)))) {
+                !(fuse_may_write(call, write.route->host) && fuse_may_expose(call, write.route) &&
+                  fuse_may_remove_headers(call, write.route)))) {
         return;
     }
     /* The model may be behind, and the stored route may be that of another host. */
