@@ -95,3 +95,15 @@ void config_redact_to_origin(struct chassis_view url, struct chassis_buf *out)
     chassis_buf_append_view(out, host);
     chassis_buf_append_str(out, rest.len > authority_len + 1 ? "/***" : "");
 }
+
+bool config_redact_hides_path(struct chassis_view url)
+{
+    if (!begins_with_scheme(url)) {
+        return false;
+    }
+    size_t scheme_len = span(url, ":") + strlen("://");
+    struct chassis_view rest = chassis_view(url.data + scheme_len, url.len - scheme_len);
+    size_t authority_len = span(rest, "/?#");
+    return chassis_view_eq(chassis_view(rest.data + authority_len, rest.len - authority_len),
+                           chassis_view_str("/***"));
+}

@@ -11,5 +11,7 @@
 /* Appends the scheme, host and port of `url`. Three stars stand for a path or query that it has. Text
  * that is no URL is appended as three stars. */
 void config_redact_to_origin(struct chassis_view url, struct chassis_buf *out);
+/* True for what that function makes of a URL with a path or a query. */
+bool config_redact_hides_path(struct chassis_view url);
 
 #endif

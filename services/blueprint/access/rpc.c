@@ -279,6 +279,19 @@ struct reporting {
     bool proved[ACCESS_REPORT_MAX]; /* the denial has the token of its caller */
 };
 
+/* Each service that a process has called has its token. But a process of the platform says whether it
+ * has registered by a certificate, and then only such a right shows who calls. */
+static bool is_platform_caller(struct chassis_call *call, const struct bp_sd_process *p)
+{
+    if (!bp_sd_is_of_platform(&p->details)) {
+        return false;
+    }
+    return access_is_certified(bp_sd_metadata_value(&p->details, ACCESS_METADATA))
+               ? access_passes(call,
+                               &(struct access_need){ACCESS_REGISTER_SERVICES, .name = p->name})
+               : access_is_holder(call, p->name);
+}
+
 /* Operators grant what the denials name. So a service that checks only who may call it must not
  * report anything else, nor callers that it has not met. */
 static int check_reporter(struct chassis_call *call, struct chassis_txn *txn, bool *ret_trusted,
@@ -293,7 +306,7 @@ static int check_reporter(struct chassis_call *call, struct chassis_txn *txn, bo
     }
     int r =
         bp_sd_get(txn, chassis_view_str(peer->process), chassis_call_answer_arena(call), &p, err);
-    *ret_trusted = r == 0 && bp_sd_is_of_platform(&p.details) && access_is_holder(call, p.name);
+    *ret_trusted = r == 0 && is_platform_caller(call, &p);
     for (size_t i = 0; r == 0 && !*ret_trusted && i < req->n_denials; i++) {
         const AC(Denial) *d = req->denials[i];
         if ((enum access_right)d->right != ACCESS_CALL_SERVICES || d->type[0] != '\0' ||

@@ -2,6 +2,7 @@
 #include "catalyst/groups/internal.h"
 
 #include "base/utf8.h"
+#include "config/redact.h"
 
 enum { FILTER_MAX = 64 << 10, URL_MAX = 2048, DESCRIPTION_MAX = 255, PER_MINUTE_MAX = 6000000 };
 
@@ -34,6 +35,11 @@ static int check_push(struct cat_push_config *p, struct chassis_error *err)
         !chassis_view_starts_with(p->url, chassis_view_str("https://"))) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "push.url: must begin with http:// or https://");
+    }
+    if (config_redact_hides_path(p->url)) {
+        return chassis_error_set(
+            err, CHASSIS_INVALID_ARGUMENT,
+            "push.url: '/***' stands for a path that was hidden: write it out");
     }
     int rc = text(p->url, URL_MAX, "push.url", err);
     rc = rc != 0 ? rc : text(p->token_secret, DESCRIPTION_MAX, "push.token_secret", err);

@@ -5,6 +5,7 @@ import json
 import lib  # noqa: F401
 import drasi
 from certified import CertifiedPlatform, Deployed, insertion, push_source, query_of, reaction_to
+from consumers import Webhook
 from e2e import check, client, dctl, kv_pb, main, processes, stored, wait_for
 from findings import findings
 from guarded import GROUPS, KV, SD, Caller, Platform
@@ -146,6 +147,30 @@ def only_who_may_change_a_webhook_sees_its_path(running):
         check(all(wanted.encode() in answer for answer in answers), f"the {name} gets {wanted}")
 
 
+def drasi_uses_a_webhook_whose_path_it_may_not_see(running):
+    p = CertifiedPlatform(running)
+    p.start("blueprint", "--blueprint.registry.ttl=10m")
+    p.start("catalyst", "--catalyst.push.unvalidated-hosts=127.0.0.1")
+    p.start("drasi", f"--brokers.catalyst.url=https://{p.catalyst.address}", certificate="drasi")
+    p.access("enable")
+    p.access("role", "revoke", "draft.drasi", "manage", "streams", "*")
+    p.access("role", "grant", "draft.drasi", "manage", "streams", "drasi.*")
+    p.settle()
+    hook = running.add(Webhook())
+    url = f"{hook.url}?key"
+    p.dctl("streams", "create", "drasi.default.r")
+    p.dctl("groups", "create", "drasi.default.r/webhook", "--ordered", "--push", url)
+    p.apply(push_source("s"), query_of("q", "s"), reaction_to("q", "r", "Http", url=url))
+    operator = Browser(p.drasi.ports["http"], ca=p.authority.ca, certificate=p.files("operator"))
+
+    def find_status():
+        text = str(operator.ask("GET", "/v1/reactions/r").body)
+        return text if "an operator has to" in text else None
+    status = wait_for("the reaction's status", find_status)
+    check("cannot check the path" in status and "has to run" not in status, f"it warns: {status}")
+    wait_for("a post", lambda: hook.events)
+
+
 def a_service_gains_nothing_by_the_tokens_of_its_callers(running):
     p = CertifiedPlatform(running)
     p.start("blueprint", "--blueprint.registry.ttl=10m")
@@ -193,6 +218,11 @@ def a_service_gains_nothing_by_the_tokens_of_its_callers(running):
     p.access("bind", "billing", "token:billing")
     check(end_billing("app-orders") == {"PERMISSION_DENIED"},
           "nor if that service may also register by a token")
+    p.access("token", "create", "admin")
+    p.access("bind", "operator", "token:admin")
+    answer = Browser(p.blueprint.ports["http"], [bearer], p.authority.ca, p.files("stranger")).post(
+        "/draft.access.v1.AccessService/ReportDenials", denial)
+    check(answer.status == 403, f"an operator's token lets nobody report in Drasi's name: {answer}")
     billing.ask("Finalize", {"pid": billing.pid})
     listed = dctl(p.blueprint.address, *p.credentials("operator"), "services", "list").out
     check(billing.pid not in listed and "billing" not in listed, "the service itself ends it")
@@ -200,4 +230,4 @@ def a_service_gains_nothing_by_the_tokens_of_its_callers(running):
 
 main(only_rules_that_are_switched_on_become_strict, drasi_demands_a_right_on_its_own_data,
      a_device_stays_in_the_streams_that_name_devices, only_who_may_change_a_webhook_sees_its_path,
-     a_service_gains_nothing_by_the_tokens_of_its_callers)
+     drasi_uses_a_webhook_whose_path_it_may_not_see, a_service_gains_nothing_by_the_tokens_of_its_callers)

@@ -441,10 +441,17 @@ def no_operator_of_catalyst(running):
     broker, flag = catalyst(running, [entry, "--service.network.operator_loopback=never",
                                       f"--raft.secret_file={blueprint.secret}"])
     rest = pushed(running, [entry, flag])
-    rest.reaction("r", "Http", ["q"], url=hook.url)
+    url = f"{hook.url}?key=sesame"
+    rest.reaction("r", "Http", ["q"], url=url)
     for noun in ("streams", "groups"):
         says(rest, "reactions", "r", f"an operator has to run: dctl {noun} create")
-        words = shlex.split(rest.status("reactions", "r")["error"].partition("dctl")[2])
+        error = rest.status("reactions", "r")["error"]
+        check("sesame" not in error + rest.node.output(), f"status and log lack the URL's key: {error}")
+        words = shlex.split(error.partition("dctl")[2])
+        if noun == "groups":
+            done = dctl(broker.address, *words, "--cluster-secret", blueprint.secret)
+            check(done.code != 0 and "write it out" in done.err, f"the hidden form is refused: {done.err}")
+            words[words.index("--push") + 1] = url
         done = dctl(broker.address, *words, "--cluster-secret", blueprint.secret)
         check(done.code == 0, f"the operator does {done.err}")
     becomes(lambda: signals(hook.events)[:2], ["bootstrapStarted", "bootstrapCompleted"], "it runs")

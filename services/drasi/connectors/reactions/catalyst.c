@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "broker/broker.h"
+#include "config/redact.h"
 #include "core/message_broker/actors/v1/actors.chassis.h"
 #include "drasi/connectors/reactions/deliver.h"
 #include "drasi/formats/formats.h"
@@ -255,6 +256,26 @@ static int create_group(struct publisher *p, EVENTS(Push) * push, struct chassis
     return drs_remote_call(&p->remote, &events_group_service_create_method, &request, NULL, err);
 }
 
+/* An operator may have made the group, if Drasi has no right to. Drasi then sees only the URL's origin. */
+static bool has_url(struct publisher *p, const char *shown, const char *url)
+{
+    const struct chassis_view label = chassis_view_str("hidden URL");
+    struct chassis_buf origin = {0};
+    config_redact_to_origin(chassis_view_str(url), &origin);
+    bool has_origin = strcmp(shown, (const char *)origin.data) == 0;
+    chassis_buf_fini(&origin);
+    if (has_origin && config_redact_hides_path(chassis_view_str(shown))) {
+        drs_connector_warn_of_label(p->connector, label,
+                                    "Drasi lacks 'manage' on all streams, so it cannot check the "
+                                    "path of the URL: when that changes, an operator has to update "
+                                    "the group '%s/" GROUP "' of Catalyst",
+                                    p->stream);
+    } else {
+        drs_connector_end_warning(p->connector, label);
+    }
+    return has_origin || strcmp(shown, url) == 0;
+}
+
 /* What an operator has set otherwise stays. */
 static int update_group(struct publisher *p, EVENTS(GroupConfig) * config, EVENTS(Push) * push,
                         struct chassis_error *err)
@@ -262,7 +283,7 @@ static int update_group(struct publisher *p, EVENTS(GroupConfig) * config, EVENT
     EVENTS(UpdateGroupRequest) request = EVENTS_INIT(UPDATE_GROUP_REQUEST);
     if (config->push == NULL) {
         config->push = push;
-    } else if (strcmp(config->push->url, push->url) == 0 &&
+    } else if (has_url(p, config->push->url, push->url) &&
                strcmp(config->push->token_secret, push->token_secret) == 0) {
         return 0;
     }
@@ -289,6 +310,23 @@ static int check_token(const struct drs_connector *c, struct chassis_error *err)
                                                      to.host, port, err);
 }
 
+/* Viewers and the log get this error, so it leaves out the path and query of the URL. */
+static void advise_operator(const struct publisher *p, const EVENTS(Push) * push, bool exists,
+                            int rc, struct chassis_error *err)
+{
+    struct chassis_buf url = {0};
+    config_redact_to_origin(chassis_view_str(push->url), &url);
+    bool hides_path = config_redact_hides_path(chassis_buf_view(&url));
+    chassis_error_set(err, rc,
+                      "%san operator has to run: dctl groups %s %s/" GROUP
+                      "%s --ordered --deliveries %d --push '%s'%s%s",
+                      hides_path ? "with the reaction's whole URL, " : "",
+                      exists ? "update" : "create", p->stream, exists ? "" : " --from earliest",
+                      DELIVERIES_MAX, (const char *)url.data,
+                      push->token_secret[0] != '\0' ? " --push-secret " : "", push->token_secret);
+    chassis_buf_fini(&url);
+}
+
 static int open_webhook(void *data, struct chassis_error *err)
 {
     struct publisher *p = data;
@@ -307,12 +345,7 @@ static int open_webhook(void *data, struct chassis_error *err)
     bool exists = rc == 0;
     rc = exists ? update_group(p, group->config, &push, err) : create_group(p, &push, err);
     if (rc == CHASSIS_PERMISSION_DENIED || rc == CHASSIS_UNAUTHENTICATED) {
-        chassis_error_set(err, rc,
-                          "an operator has to run: dctl groups %s %s/" GROUP
-                          "%s --ordered --deliveries %d --push '%s'%s%s",
-                          exists ? "update" : "create", p->stream, exists ? "" : " --from earliest",
-                          DELIVERIES_MAX, push.url,
-                          push.token_secret[0] != '\0' ? " --push-secret " : "", push.token_secret);
+        advise_operator(p, &push, exists, rc, err);
     }
     return rc;
 }
