@@ -142,37 +142,81 @@ static __attribute__((cold)) void note_full_scope(void)
 {
     static atomic_flag noted = ATOMIC_FLAG_INIT;
     scope_current->keeps = false;
+    scope_current->is_full = true;
     if (!atomic_flag_test_and_set(&noted)) {
         chassis_log_info(chassis_log_module(LOG_MISTAKE_MODULE),
-                         "a handler has made 1 MiB of literals and queries: its further ones end "
-                         "with their blocks");
+                         "a handler has made 1 MiB of literals and queries: its further ones may "
+                         "end with their blocks");
     }
+}
+
+/* NULL if the scope keeps nothing, or nothing more. */
+static void *alloc_within_bound(size_t len)
+{
+    struct chassis_arena *arena = scope_get_arena();
+    void *room = arena != NULL ? chassis_arena_alloc(arena, len) : NULL;
+    if (room == NULL && arena != NULL) {
+        note_full_scope();
+    }
+    return room;
+}
+
+/* The copies of one variable are used in turn. That is safe, because a variable has ended when
+ * another has its address. */
+static void *alloc_in_turn(const void *variable, size_t len)
+{
+    struct scope_origin *origin = scope_get_origin(variable, len);
+    if (origin == NULL) {
+        return NULL;
+    }
+    void **copy = &origin->copies[origin->uses++ % SCOPE_ORIGIN_COPIES];
+    if (*copy == NULL) {
+        *copy = chassis_arena_alloc(&scope_current->arena, len);
+    }
+    return *copy;
+}
+
+/* The arena of a full scope, for the first literals that this code makes there. Copies that were used
+ * in turn would hide from the check of an answer that its literals have ended. */
+static struct chassis_arena *get_spare_arena(const void *code)
+{
+    struct scope *scope = scope_current;
+    bool is_full = scope != NULL && scope->arena.limit != 0 && scope->is_full;
+    struct scope_origin *origin = is_full ? scope_get_origin(code, 0) : NULL;
+    return origin != NULL && origin->uses++ < SCOPE_ORIGIN_COPIES ? &scope->arena : NULL;
 }
 
 void *chassis_outlive_(const void *data, size_t len)
 {
-    struct chassis_arena *arena = scope_get_arena();
-    void *copy = arena != NULL ? chassis_arena_alloc(arena, len) : NULL;
-    if (copy != NULL) {
-        return memcpy(copy, data, len);
+    void *copy = alloc_within_bound(len);
+    if (copy == NULL) {
+        copy = alloc_in_turn(data, len);
     }
-    if (arena != NULL) {
-        note_full_scope();
-    }
-    return (void *)(uintptr_t)data;
+    return copy != NULL ? memcpy(copy, data, len) : (void *)(uintptr_t)data;
 }
 
-void *chassis_literal_(ProtobufCMessage *message)
+__attribute__((noinline)) void *chassis_literal_(ProtobufCMessage *message)
 {
-    return chassis_outlive_(chassis_complete_(message), message->descriptor->sizeof_message);
+    size_t len = message->descriptor->sizeof_message;
+    chassis_complete_(message);
+    void *copy = alloc_within_bound(len);
+    if (copy == NULL) {
+        struct chassis_arena *spare = get_spare_arena(__builtin_return_address(0));
+        copy = spare != NULL ? chassis_arena_alloc(spare, len) : NULL;
+    }
+    return copy != NULL ? memcpy(copy, message, len) : message;
 }
 
 TAKES_DEAD_STACK void *chassis_outlive_deeply_(const ProtobufCMessage *message)
 {
     struct chassis_arena *arena = scope_get_arena();
     void *copy = arena != NULL ? message_copy(message, DEAD_STACK(), arena) : NULL;
-    if (copy == NULL && arena != NULL) {
+    if (copy != NULL) {
+        return copy;
+    }
+    if (arena != NULL) {
         note_full_scope();
     }
-    return copy;
+    arena = get_spare_arena(__builtin_return_address(0));
+    return arena != NULL ? message_copy(message, DEAD_STACK(), arena) : NULL;
 }

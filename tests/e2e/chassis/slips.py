@@ -33,6 +33,8 @@ RIGHT = {
     "zero_in_literal": {}, "item_changed_later": {"rows": [{"count": 1}]},
     "literal_reused": {"tips": [{"unit": "EUR"}] * 2},
 }
+AFTER_THE_BOUND = {"literal_after_long_list": EUROS, "branch_after_long_list": EUROS,
+                   "queries_in_branch_after_long_list": {"id": "Ann", "note": "Ann"}}
 # The answer, and what the log says.
 WARNED = {
     "oneof_in_literal": ({}, "a literal has a field of a oneof"),
@@ -49,6 +51,7 @@ FAILED = {
     "local_in_item": f"'rows[0].name{LOCAL}", "local_in_later_item": f"'rows[40].name{LOCAL}",
     "local_in_request": f"Mirror': field 'id{LOCAL}", "local_in_fanout": f"Mirror': field 'id{LOCAL}",
     "local_in_event": f"'id{LOCAL}", "local_in_loader": f"loader: field 'name{LOCAL}",
+    "too_many_literals_in_answer": f"]{LOCAL}",
     "invalid_text": "'id' is not valid UTF-8", "request_without_init": "__INIT",
     "unknown_database": "the database is not open",
 }
@@ -97,6 +100,12 @@ def ask(service, slip, content_type="application/json"):
     return status, json.loads(answer)
 
 
+def ask_stream(service, text, count):
+    question = json.dumps({"text": text, "count": count}).encode()
+    return processes.http(service.url("/till.v1.Till/Bills"), struct.pack(">BI", 0, len(question)) + question,
+                          {"content-type": "application/connect+json"}, 300)[2]
+
+
 def log_of(service):
     return Path(service.server.log).read_text()
 
@@ -106,6 +115,9 @@ def try_all(running, compiler, level):
     for slip, expected in RIGHT.items():
         check(ask(service, slip) == (200, expected), f"{slip}: {ask(service, slip)}"[:200])
     check('"usage"' not in log_of(service), "none of these is warned of")
+    for slip, expected in AFTER_THE_BOUND.items():
+        check((answer := ask(service, slip)) == (200, expected), f"{slip}: {answer}"[:200])
+    check(b'{"id":"query"}' in ask_stream(service, "query", 1), "a stream's query outlives its block")
     for slip, (expected, text) in WARNED.items():
         check(ask(service, slip) == (200, expected), slip)
         wait_for(f"the warning of {slip}", lambda: text in log_of(service))
@@ -155,9 +167,7 @@ def peak_mib(service):
 
 
 def stream(service, text, count):
-    question = json.dumps({"text": text, "count": count}).encode()
-    body = processes.http(service.url("/till.v1.Till/Bills"), struct.pack(">BI", 0, len(question)) + question,
-                          {"content-type": "application/connect+json"}, 300)[2]
+    body = ask_stream(service, text, count)
     check(body.count(b'"small"') == count and body.endswith(b"{}"), f"{count} messages with lists")
 
 

@@ -112,6 +112,49 @@ SLIP(query_in_branch)
     return chassis_sql_get(db, query, NULL, res, err);
 }
 
+/* More than the bound of literals. */
+static void append_many_rows(void)
+{
+    till_Bill *bill = till_Bill();
+    for (int i = 0; i < 30000; i++) {
+        CHASSIS_APPEND(bill, rows, till_Row(.count = i));
+    }
+}
+
+SLIP(literal_after_long_list)
+{
+    append_many_rows();
+    return slip_literal_in_answer(call, req, res, err);
+}
+
+SLIP(branch_after_long_list)
+{
+    append_many_rows();
+    return slip_literal_in_branch(call, req, res, err);
+}
+
+SLIP(queries_in_branch_after_long_list)
+{
+    append_many_rows();
+    struct chassis_sql_query kept = CHASSIS_SQL("SELECT $1 AS note", req->text);
+    for (int i = 0; i < 100; i++) {
+        CHASSIS_TRY(slip_query_in_branch(call, req, res, err));
+    }
+    till_Bill *other = till_Bill();
+    CHASSIS_TRY(chassis_sql_get(db, kept, NULL, other, err));
+    CHASSIS_SET(res, note, other->note);
+    return 0;
+}
+
+SLIP(too_many_literals_in_answer)
+{
+    res->rows = chassis_arena_alloc(chassis_call_answer_arena(call), 30000 * sizeof(till_Row *));
+    for (int i = 0; i < 30000; i++) {
+        res->rows[res->n_rows++] = till_Row(.count = i);
+    }
+    return 0;
+}
+
 SLIP(list_in_either_branch)
 {
     struct chassis_sql_query query;
@@ -472,6 +515,11 @@ static int send_bill(struct chassis_call *call, const till_Question *req, int nu
 static int send_bills(struct chassis_call *call, const till_Question *req,
                       struct chassis_error *err)
 {
+    if (strcmp(req->text, "query") == 0) {
+        till_Bill *bill = till_Bill();
+        CHASSIS_TRY(slip_query_in_branch(call, req, bill, err));
+        return till_bills_send(call, bill);
+    }
     for (int i = 0; i < req->count && strcmp(req->text, "block") != 0; i++) {
         CHASSIS_TRY(send_bill(call, req, i));
     }
