@@ -16,6 +16,13 @@
 
 /* ---- the guards of a host ---- */
 
+/* With what each route of the host is compared by first, which rules out most pairs cheaply. */
+struct fuse_host_guard {
+    struct fuse_entry entry;
+    struct chassis_view beginning;
+    bool rewrites;
+};
+
 /* Other fixed answers, such as 404 for "/About", may stand beside a page that differs in case. */
 static bool is_forbidden(const struct fuse_route *route)
 {
@@ -28,8 +35,10 @@ void fuse_host_guards_add(struct fuse_host_guards *guards, const struct fuse_ent
     bool guards_host = fuse_ambiguous_guards_host(route);
     guards->is_guarded = guards->is_guarded || guards_host;
     if (guards_host || is_forbidden(route) || route->filters->rate_limit.requests != 0) {
-        guards->items = array_grow(guards->items, &guards->cap, guards->n + 1, sizeof *entry);
-        guards->items[guards->n++] = *entry;
+        guards->items =
+            array_grow(guards->items, &guards->cap, guards->n + 1, sizeof *guards->items);
+        guards->items[guards->n++] = (struct fuse_host_guard){*entry, fuse_path_beginning(route),
+                                                              fuse_bypass_rewrites(route)};
     }
 }
 
@@ -175,9 +184,15 @@ const struct fuse_wrong_case *fuse_wrong_case_list(const struct fuse_host_guards
                                                    struct chassis_arena *arena)
 {
     struct listing l = {.open = entry->route, .arena = arena};
-    for (size_t i = 0; guards->is_guarded && l.open->n_targets != 0 && i < guards->n; i++) {
-        if (avoids_guard(l.open, guards->items[i].route)) {
-            add_guard(&l, &guards->items[i], entry);
+    if (!guards->is_guarded || l.open->n_targets == 0) {
+        return NULL;
+    }
+    struct chassis_view beginning = fuse_path_beginning(l.open);
+    bool rewrites = fuse_bypass_rewrites(l.open);
+    for (const struct fuse_host_guard *g = guards->items; g < guards->items + guards->n; g++) {
+        bool may_meet = rewrites || g->rewrites || texts_agree(beginning, g->beginning);
+        if (may_meet && avoids_guard(l.open, g->entry.route)) {
+            add_guard(&l, &g->entry, entry);
         }
     }
     return l.first;

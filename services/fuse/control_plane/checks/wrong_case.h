@@ -14,7 +14,7 @@
 
 /* The routes of one host that keep requests out. Zeroed = none. */
 struct fuse_host_guards {
-    struct fuse_entry *items;
+    struct fuse_host_guard *items;
     size_t n, cap;
     bool is_guarded; /* the host */
 };
