@@ -406,6 +406,7 @@ struct drs_findings drs_query_review(const struct drs_query *query, const struct
     for (size_t i = 0; i < query->clause_count; i++) {
         review_clause(&r, &query->clauses[i]);
     }
+    drs_review_windows(&r);
     return r.findings;
 }
 

@@ -1,4 +1,4 @@
-/* What the two files of the review share. */
+/* What the files of the review share. */
 #ifndef DRASI_LANGUAGE_REVIEWER_H
 #define DRASI_LANGUAGE_REVIEWER_H
 
@@ -33,5 +33,8 @@ struct drs_facts drs_review_call(struct drs_reviewer *r, const struct drs_expr *
 /* Of what is no element or map. */
 struct drs_facts drs_review_part(struct drs_reviewer *r, const struct drs_expr *property,
                                  uint32_t owner_types);
+
+/* review_windows.c */
+void drs_review_windows(struct drs_reviewer *r);
 
 #endif

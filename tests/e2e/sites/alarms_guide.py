@@ -48,7 +48,7 @@ def read_guide():
     text = text.replace("heartbeat: 10m", f"heartbeat: {HEARTBEAT:g}s")
     text = text.replace("gracePeriod: 2m", f"gracePeriod: {GRACE}s")
     names = ("class", "catalyst.yaml", "extension.yaml", "alarm.sh", "alarms.yaml", "apply", "door",
-             "streams", "siteless", "retire")
+             "plant", "streams", "siteless", "retire")
     return dict(zip(names, re.findall(r"^```\w+\n(.*?)^```", text, re.S | re.M), strict=True))
 
 
@@ -538,6 +538,49 @@ def a_heartbeat_costs_a_few_steps_for_each_node(running):
         check(status["state"] == "Running" and "cost too much" not in str(status), f"{name}: {status}")
 
 
+def levels_absent_events_and_heartbeats(running):
+    """Minutes keep their length here. The test moves Drasi's clock by restarts."""
+    rest, text = drasi.single(running), Path(processes.SOURCE, "docs/guide/alarms.md").read_text("utf-8")
+    resources = re.search(r"(?s)```yaml\n(kind: Source\nname: plant\n.*?)```", text)[1]
+    heartbeat = re.search(r"(?m)^    curl .*\n.*", text)[0].replace("http://127.0.0.1:2340", "$URL")
+    check(rest.dctl("queries", "apply", "-f", "-", stdin=resources).code == 0, "the queries are applied")
+    queries = ("falling", "unpaid", "stopped")
+    for query in queries:
+        rest.wait("continuousQueries", query)
+
+    def has(query, ids, why):
+        becomes(lambda: [row["id"] for row in rest.rows(query)], ids, f"{query}: {why}")
+
+    def beat(worker):
+        done = run(["sh", "-c", heartbeat.replace("w1", worker) + " --fail"], env={"URL": rest.node.url("")})
+        check(done.code == 0, f"a heartbeat of {worker}: {done.err}")
+
+    def push_levels(**levels):
+        rest.push("plant", *(drasi.node(tank, "Tank", level=level) for tank, level in levels.items()))
+    push_levels(leaking=90, mended=90, used=90, filled=10)
+    rest.push("plant", drasi.node("o1", "Order", id=1), drasi.node("o2", "Order", id=2))
+    beat("w1")
+    beat("w2")
+    draco.restart_later(rest.node, 3 * 60)
+    beat("w1")
+    push_levels(leaking=50, mended=50, used=87, filled=90)
+    rest.push("plant", drasi.node("p1", "Payment", orderId=1))
+    has("falling", ["leaking", "mended"], "a fast fall, but no slow one")
+    push_levels(mended=50)
+    has("falling", ["leaking"], "a steady reading ends the alarm")
+    draco.restart_later(rest.node, 6 * 60)
+    has("stopped", ["w2"], "the worker whose heartbeats have ended")
+    has("unpaid", [], "nothing before its time")
+    draco.restart_later(rest.node, 17 * 60)
+    has("unpaid", [2], "the order without a payment")
+    has("falling", [], "the alarm ends without a further reading")
+    beat("w2")
+    has("stopped", ["w1"], "a heartbeat ends the alarm")
+    for query in queries:
+        warnings = rest.status("continuousQueries", query)["warnings"]
+        check(warnings == [], f"{query} has no warning: {warnings}")
+
+
 main(each_true_alarm_starts_one_job, each_family_of_devices_raises_its_alarms,
-     a_heartbeat_costs_a_few_steps_for_each_node,
+     a_heartbeat_costs_a_few_steps_for_each_node, levels_absent_events_and_heartbeats,
      *[alarms_outlast_every_outage, sites_leave_a_frozen_leader] * ALL)

@@ -172,6 +172,56 @@ static void every_comparison_warns_of_a_collation(void **state)
     }
 }
 
+#define WINDOW(aggregate) "drasi.slidingWindow(duration('PT10M'), " aggregate ")"
+
+static size_t count_window_warnings(const char *text)
+{
+    struct drs_query *query = query_of(text, DRS_CYPHER);
+    struct drs_findings all = drs_query_review(query, NULL, &arena);
+    size_t n = 0;
+    for (size_t i = 0; i < all.count; i++) {
+        n += !all.items[i].fault && strstr(all.items[i].text, "drasi.previousValue or") != NULL;
+    }
+    drs_query_free(query);
+    return n;
+}
+
+static void a_window_of_one_value_warns(void **state)
+{
+    static const char *const lone[] = {
+        "MATCH (d:D) WITH d, " WINDOW("max(d.v)") " AS top WHERE top - d.v > 20 RETURN d.id",
+        "MATCH (d:D) RETURN elementId(d), " WINDOW("sum(d.v)"),
+        "MATCH (d:D) RETURN d, " WINDOW("count(*)"),
+        "MATCH (d:D) WITH d, " WINDOW("count(d)") " AS n WHERE n > 1 RETURN d.id",
+        "MATCH (d:D) WITH d, " WINDOW("count(d)") " AS n WHERE 5 <= n RETURN d.id",
+        "MATCH (d:D) WITH elementId(d) AS id, d.v AS v RETURN id, " WINDOW("avg(v)"),
+        "MATCH (d:D)-[:IN]->(s:S) RETURN d, s.name, " WINDOW("min(d.v)"),
+        "MATCH (d:D) RETURN d, drasi.linearGradient(d.at, d.v)",
+        "MATCH (d:D)-[:IN]->(s:S) RETURN d, " WINDOW("drasi.linearGradient(d.at, d.v)"),
+    };
+    static const char *const right[] = {
+        "MATCH (d:D) RETURN " WINDOW("max(d.v)"),
+        "MATCH (d:D) RETURN d.site, " WINDOW("max(d.v)") ", drasi.linearGradient(d.at, d.v)",
+        "MATCH (d:D)-[:IN]->(s:S) RETURN s, " WINDOW("max(d.v)") ", " WINDOW("count(s)"),
+        "MATCH (s:S) OPTIONAL MATCH (s)<-[:IN]-(d:D) RETURN s, " WINDOW("count(*)"),
+        "MATCH (s:S) WITH count(s) AS n MATCH (d:D) RETURN n, " WINDOW("max(d.v)"),
+        "MATCH (d:D) UNWIND d.samples AS s RETURN d, drasi.linearGradient(s.at, s.v)",
+        "MATCH (d:D) WITH d, " WINDOW("count(d)") " AS n WHERE n = 0 RETURN d.id",
+        "MATCH (d:D) WITH d, " WINDOW("count(d)") " AS n RETURN d.id, n > 0, n >= 1, 1 > n",
+        "MATCH (d:D) RETURN d, max(d.v), stDev(d.v)",
+    };
+    for (size_t i = 0; i < COUNT(lone); i++) {
+        if (count_window_warnings(lone[i]) != 1) {
+            fail_msg("%s does not warn once", lone[i]);
+        }
+    }
+    for (size_t i = 0; i < COUNT(right); i++) {
+        if (count_window_warnings(right[i]) != 0) {
+            fail_msg("%s warns", right[i]);
+        }
+    }
+}
+
 static void typography_is_named_as_the_cause(void **state)
 {
     static const char *const cases[][2] = {
@@ -200,6 +250,7 @@ int main(void)
         cmocka_unit_test(what_is_suspect_is_named),
         cmocka_unit_test(what_can_work_passes),
         cmocka_unit_test(every_comparison_warns_of_a_collation),
+        cmocka_unit_test(a_window_of_one_value_warns),
         cmocka_unit_test(typography_is_named_as_the_cause),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
