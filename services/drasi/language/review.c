@@ -100,7 +100,8 @@ static struct drs_facts either(struct drs_facts a, struct drs_facts b)
 {
     return (struct drs_facts){.types = a.types | b.types,
                               .on_order = a.on_order != NULL ? a.on_order : b.on_order,
-                              .on_equality = a.on_equality != NULL ? a.on_equality : b.on_equality};
+                              .on_equality = a.on_equality != NULL ? a.on_equality : b.on_equality,
+                              .on_deadline = a.on_deadline != NULL ? a.on_deadline : b.on_deadline};
 }
 
 static struct drs_names labels_of(const struct drs_reviewer *r, const struct drs_expr *e)
@@ -304,7 +305,8 @@ static struct drs_facts review_history(struct drs_reviewer *r, const struct drs_
     case DRS_TRUE_UNTIL:
     case DRS_TRUE_FOR:
         expect(r, call->arguments[0], BOOLEAN);
-        expect(r, call->arguments[1], types_of_limit(r, call));
+        remark(r, call->arguments[1],
+               expect(r, call->arguments[1], types_of_limit(r, call)).on_deadline);
         return drs_facts_of(BOOLEAN);
     case DRS_INSIDE_WINDOW:
         expect(r, call->arguments[0], DURATION);

@@ -26,6 +26,7 @@ struct drs_facts {
     const char *on_order;   /* how <, min and max differ from those of its source */
     const char *on_equality;
     enum drs_spelling spelling;
+    const char *on_deadline; /* why its numbers cannot be milliseconds since 1970 */
 };
 
 struct drs_data {

@@ -410,6 +410,19 @@ static uint32_t try_function(struct drs_reviewer *r, const struct drs_expr *e,
     return picks || t.results == 0 ? DRS_ALL_TYPES : t.results;
 }
 
+/* A number stays in its wrong unit if a constant of less than a year is added to it. */
+static const char *deadline_remark(const struct drs_expr *e, const struct drs_facts *arguments)
+{
+    const int64_t year_ms = INT64_C(365) * DRS_DAY_S * 1000;
+    for (size_t i = 0; e->count == 2 && (is(e, "+") || is(e, "-")) && i < 2; i++) {
+        struct drs_value span = e->operands[1 - i]->value;
+        if (span.type == DRS_INTEGER && span.integer > -year_ms && span.integer < year_ms) {
+            return arguments[i].on_deadline;
+        }
+    }
+    return NULL;
+}
+
 struct drs_facts drs_review_call(struct drs_reviewer *r, const struct drs_expr *e,
                                  const struct drs_facts *arguments, const struct drs_expr *parent)
 {
@@ -440,5 +453,6 @@ struct drs_facts drs_review_call(struct drs_reviewer *r, const struct drs_expr *
         facts.on_equality = equality_remark(e, arguments);
     }
     facts.on_order = facts.types == TEXT || is(e, "nullIf") ? arguments[0].on_order : NULL;
+    facts.on_deadline = deadline_remark(e, arguments);
     return facts;
 }

@@ -284,8 +284,13 @@ static void find_origins(struct inquiry *q, const struct drs_plan *plan,
                                          described_columns(q, plan->inputs[i].source),
                                          has_reading_fields(q, &subscriptions[i])};
     }
-    q->origins = (struct drs_origins){
-        q->txn, q->arena, origins, n, query->temporary && !q->incomplete, .err = q->err};
+    q->origins = (struct drs_origins){q->txn,
+                                      q->arena,
+                                      origins,
+                                      n,
+                                      query->temporary && !q->incomplete,
+                                      plan->query->clock.has_timers,
+                                      .err = q->err};
 }
 
 /* Warns of a condition on the clock that gets its timer only with a newer engine. */

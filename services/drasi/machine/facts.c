@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "drasi/indexes/tables.h"
+#include "drasi/language/decimal.h"
 
 /* Of one label in one source. A status is read often, so they are few. */
 enum { SAMPLE_NODES = 100, SAMPLE_BYTES = 256 << 10, SAMPLE_PROPERTIES = 200 };
@@ -11,6 +12,7 @@ struct sampled {
     struct chassis_view name;
     uint32_t types;
     bool with_reading; /* a node has both */
+    double no_moment;  /* one of its numbers that can be no deadline, or 0 */
 };
 
 /* A property that the query reads. The uses of one variable share the array of its labels. */
@@ -28,6 +30,15 @@ struct drs_label_sample {
     size_t n;
     bool whole; /* it has all properties of all nodes */
 };
+
+/* Whether the value, as milliseconds, is before 1971 or after 9999. Numbers up to 0 and the largest
+ * integer are usual marks for a row without a deadline. */
+static bool is_no_moment(struct drs_value value)
+{
+    const double year_1971_ms = 31536000000.0, year_10000_ms = 253402300800000.0;
+    double ms = drs_is_number(value) ? drs_real_of(value) : 0;
+    return (ms > 0 && ms < year_1971_ms) || (ms >= year_10000_ms && ms < (double)INT64_MAX);
+}
 
 static void add_properties(struct drs_origins *o, struct drs_label_sample *sample,
                            struct drs_map map)
@@ -49,6 +60,9 @@ static void add_properties(struct drs_origins *o, struct drs_label_sample *sampl
                 (struct sampled){.name = chassis_arena_copy(o->arena, e->key)};
         }
         sample->properties[i].with_reading |= has_reading;
+        if (is_no_moment(e->value)) {
+            sample->properties[i].no_moment = drs_real_of(e->value);
+        }
         sample->properties[i].types |=
             drs_is_number(e->value) ? DRS_NUMBER_TYPES : DRS_TYPE(e->value.type);
     }
@@ -161,6 +175,21 @@ static void search_sample(struct search *s, const struct drs_label_sample *sampl
     }
 }
 
+static void check_deadlines(struct search *s, const struct drs_label_sample *sample)
+{
+    for (const struct sampled *p = sample->properties; p < sample->properties + sample->n; p++) {
+        if (p->no_moment != 0 && chassis_view_eq(p->name, s->name)) {
+            s->facts.on_deadline = chassis_arena_printf(
+                s->origins->arena,
+                "a deadline counts milliseconds since 1970, but '%.*s' has the value %.16g, which "
+                "is %s; convert its unit, or let the source send a time, as Debezium does with "
+                "schemas.enable=true",
+                CHASSIS_VIEW_ARG(s->name), p->no_moment,
+                p->no_moment < 1e12 ? "before 1971" : "after 9999");
+        }
+    }
+}
+
 static const char *why_absent(const struct search *s)
 {
     struct chassis_arena *arena = s->origins->arena;
@@ -193,6 +222,9 @@ struct drs_facts drs_origins_property(void *origins, struct drs_names labels,
                 search_columns(&s, origin->columns, labels.items[i]);
             } else {
                 search_sample(&s, sample_of(o, origin->number, labels.items[i]));
+            }
+            if (o->has_timers && (s.facts.types & DRS_NUMBER_TYPES) != 0) {
+                check_deadlines(&s, sample_of(o, origin->number, labels.items[i]));
             }
         }
     }

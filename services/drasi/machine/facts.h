@@ -23,8 +23,9 @@ struct drs_origins {
     struct chassis_arena *arena;
     const struct drs_origin *items;
     size_t n;
-    bool eager; /* name a property that no node has now, though one may come */
-    int status; /* of the first failure */
+    bool eager;      /* name a property that no node has now, though one may come */
+    bool has_timers; /* the query has some, so its numbers may be deadlines */
+    int status;      /* of the first failure */
     struct chassis_error *err;
     /* Private. */
     struct drs_label_sample *samples;

@@ -516,6 +516,33 @@ static void deadlines_in_texts_get_timers_in_the_upgrade(void **state)
     assert_non_null(strstr(first_warning("q"), "o.at"));
 }
 
+static void a_deadline_in_another_unit_warns(void **state)
+{
+    static const char *const cases[][2] = {
+        {"WHERE drasi.trueLater(true, o.micros)",
+         "'micros' has the value 1767225600000000, which is after 9999"},
+        {"WHERE drasi.trueUntil(true, o.days)", "'days' has the value 20454, which is before 1971"},
+        {"WITH o, o.seconds AS t WHERE drasi.trueNowOrLater(true, t + 60)", "before 1971"},
+        {"WHERE drasi.trueLater(true, coalesce(o.millis, o.days))", "before 1971"},
+        {"WHERE drasi.trueLater(o.days > 0, o.millis)", ""},
+        {"WHERE drasi.trueLater(true, o.seconds * 1000)", ""},
+        {"WHERE drasi.trueLater(true, o.millis + o.days)", ""},
+        {"WHERE drasi.trueLater(true, 1767225600000 + o.days)", ""},
+    };
+    rig.version = DRS_ENGINE_NEWEST;
+    push("a:O {'micros': 1767225600000000, 'days': 20454, 'seconds': 1767225600, 'millis': "
+         "1767225600000}");
+    push("b:O {'millis': 0}; c:O {'millis': 9223372036854775807}");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const char *name = text_of("q%zu", i);
+        query(name, text_of("MATCH (o:O) %s RETURN elementId(o)", cases[i][0]));
+        const char *warning = first_warning(name);
+        if (cases[i][1][0] == '\0' ? warning[0] != '\0' : strstr(warning, cases[i][1]) == NULL) {
+            fail_msg("%s: '%s'", cases[i][0], warning);
+        }
+    }
+}
+
 static void alternatives_that_are_read_out_of_order_count_again(void **state)
 {
     rig.version = DRS_ENGINE_NEWEST;
@@ -566,6 +593,7 @@ int main(void)
         SCRIPT_TEST(other_conditions_on_the_clock_warn),
         SCRIPT_TEST(an_older_comparison_warns_until_its_upgrade),
         SCRIPT_TEST(an_older_true_later_warns_until_its_upgrade),
+        SCRIPT_TEST(a_deadline_in_another_unit_warns),
         SCRIPT_TEST(alternatives_that_are_read_out_of_order_count_again),
         SCRIPT_TEST(deadlines_in_texts_get_timers_in_the_upgrade),
     };
