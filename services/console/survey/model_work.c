@@ -275,6 +275,17 @@ static const char *describe_failure(struct judge *j, const struct survey_connect
     return text;
 }
 
+/* If a setting makes the events unreadable, the reason names it, and puts the snapshot last. */
+static const char *advise_on_debezium(const struct survey_connector *c)
+{
+    if (strstr(c->reason, "only then take a snapshot") != NULL) {
+        return "First correct what the reason names, such as a converter, a transform or 'keys'. "
+               "Until then, neither a snapshot nor a load helps.";
+    }
+    return "Do what its warnings say. As a rule, a load does not help, but a snapshot does: start "
+           "Debezium's connector once with snapshot.mode=always.";
+}
+
 static void judge_connector(struct judge *j, const struct survey_connector *c)
 {
     bool source = strcmp(c->kind, "source") == 0;
@@ -290,10 +301,8 @@ static void judge_connector(struct judge *j, const struct survey_connector *c)
             .address = "#/queries",
             .command = JUDGE_TEXT(j, "dctl %ss get %s", c->kind, judge_operand(j, c->name)),
             .advice =
-                c->failing ? "Correct the cause. Drasi keeps trying."
-                : c->is_debezium
-                    ? "Do what its warnings say. As a rule, a load does not help, but a snapshot "
-                      "does: start Debezium's connector once with snapshot.mode=always."
+                c->failing       ? "Correct the cause. Drasi keeps trying."
+                : c->is_debezium ? advise_on_debezium(c)
                 : source
                     ? "Correct the cause, then reload the source with dctl sources load. " LOAD_RISK
                     : "Correct the cause, and check what its receiver has."});

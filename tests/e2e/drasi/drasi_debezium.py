@@ -270,6 +270,22 @@ def a_clock_that_is_behind_is_reported(running):
     wait_for("a warning before any timer is due", lambda: "may run early" in warnings_after(0), 60, 0.5)
 
 
+def unreadable_events_name_their_setting(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
+    row = {"id": "a", "v": 1}
+    cases = {"flat": ({"id": "a"}, row, "transform ExtractNewRecordState, remove that"),
+             "avro": ({"id": "a"}, b"\0\0\0\0\1", "value.converter to JsonConverter"),
+             "text": (b"Struct{id=a}", event("r", row), "in 'keys'; or set the connector's key.converter")}
+    for name, (key, value, setting) in cases.items():
+        add(broker, key, value, name)
+        rest.source(name, "Debezium", brokers=[broker.url], topics=[name])
+        says(rest, "sources", name, setting)
+        says(rest, "sources", name, "only then take a snapshot")  # dctl status goes by these words
+    rest.source("text", "Debezium", brokers=[broker.url], topics=["text"], keys={"*": ["id"]})
+    rest.query("q", ORDERS, ["text"])
+    shows(rest, "with `keys`, the rows come without a snapshot", a=1)
+
+
 def ten_times_the_events(running):
     _, rest, publish = on_a_stream(running)
 
@@ -294,4 +310,5 @@ def ten_times_the_events(running):
 
 main(envelopes_on_a_stream, troubles_of_kafka, compaction_during_a_stop,
      timers_wait_behind_an_open_transaction, a_clock_that_is_behind_is_reported,
+     unreadable_events_name_their_setting,
      *[ten_times_the_events] * ALL)

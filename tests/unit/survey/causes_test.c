@@ -264,6 +264,9 @@ static void sources_fail_or_drop_changes(void **state)
     c.is_debezium = true;
     assert_found("instance-degraded/shop/p1 source-incident/bills");
     assert_contains(report.findings[1].advice, "snapshot.mode=always");
+    c.reason = "its key is no JSON: set key.converter, and only then take a snapshot";
+    assert_found("instance-degraded/shop/p1 source-incident/bills");
+    assert_contains(report.findings[1].advice, "First correct what the reason names");
 }
 
 static void timers_that_wait_for_a_failing_source_are_one_finding(void **state)

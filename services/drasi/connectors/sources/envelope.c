@@ -5,6 +5,15 @@
 
 enum { MESSAGE_BYTES_MAX = 16 << 20 }; /* it bounds the memory that parsing takes */
 
+/* A snapshot with the same settings would be as unreadable, and a load reads the old messages again. */
+#define START_AGAIN  ", delete its topics or stream, and only then take a snapshot"
+#define VALUE_REMEDY "set the connector's value.converter to JsonConverter" START_AGAIN
+#define KEY_REMEDY                                                                                 \
+    "name the key's columns in 'keys'; or set the connector's key.converter to "                   \
+    "JsonConverter" START_AGAIN
+#define FLATTENED_REMEDY                                                                           \
+    "if the connector has the transform ExtractNewRecordState, remove that" START_AGAIN
+
 struct reading {
     const struct drs_envelope *envelope;
     struct drs_value properties;
@@ -43,8 +52,8 @@ static struct drs_value unwrap(struct drs_value *value)
 }
 
 /* Nothing is null. Returns NULL, or the problem. */
-static const char *parse(struct chassis_view text, const char *what, struct chassis_arena *arena,
-                         struct drs_value *ret_value)
+static const char *parse(struct chassis_view text, const char *what, const char *remedy,
+                         struct chassis_arena *arena, struct drs_value *ret_value)
 {
     struct chassis_error err = {0};
     *ret_value = drs_null();
@@ -54,16 +63,16 @@ static const char *parse(struct chassis_view text, const char *what, struct chas
     if (text.len == 0 || drs_json_parse_exact(text, arena, ret_value, &err) == 0) {
         return NULL;
     }
-    return chassis_arena_printf(arena, "its %s is no JSON: %s", what,
-                                text.data[0] == 0 ? "let Debezium use JsonConverter, not Avro"
-                                                  : err.text);
+    return chassis_arena_printf(arena, "its %s is no JSON (%s): %s", what,
+                                text.data[0] == 0 ? "Drasi reads JSON, not Avro" : err.text,
+                                remedy);
 }
 
 /* The id that the message's key gives. The topic stands for the table, which a tombstone lacks. */
 static const char *read_key(struct reading *r)
 {
     struct drs_value key;
-    const char *problem = parse(r->envelope->key, "key", r->arena, &key);
+    const char *problem = parse(r->envelope->key, "key", KEY_REMEDY, r->arena, &key);
     unwrap(&key);
     if (problem != NULL || key.type == DRS_NULL) {
         return problem;
@@ -254,7 +263,7 @@ static const char *read_change(struct reading *r, struct chassis_view op,
                                struct chassis_view database)
 {
     if (!is_among(op, "c r u d t")) {
-        return "its 'op' is not c, r, u, d, t or m";
+        return "its 'op' is not c, r, u, d, t or m; " FLATTENED_REMEDY;
     }
     r->change.op = op.data[0] == 'd' ? DRS_DELETE : op.data[0] == 'u' ? DRS_UPDATE : DRS_INSERT;
     const char *problem = read_source(r, database);
@@ -291,7 +300,7 @@ bool drs_envelope_read(const struct drs_envelope *envelope, struct drs_value pro
         .arena = arena,
         .attributes = drs_map_value(envelope->attributes),
         .change = {DRS_DELETE, .label = "", .time_ns = envelope->time_ns, .data = envelope->value}};
-    const char *problem = parse(envelope->value, "value", arena, &r.payload);
+    const char *problem = parse(envelope->value, "value", VALUE_REMEDY, arena, &r.payload);
     if (has_member(r.payload, "specversion")) {
         r.attributes = r.payload;
         r.payload = has_member(r.payload, "data") ? drs_value_get(r.payload, "data") : r.payload;
@@ -312,7 +321,9 @@ bool drs_envelope_read(const struct drs_envelope *envelope, struct drs_value pro
         wanted = false;
     } else {
         read_key(&r); /* its element would be stale */
-        problem = problem != NULL ? problem : "it is no envelope of Debezium: it has no 'op'";
+        problem = problem != NULL
+                      ? problem
+                      : "it is no envelope of Debezium: it has no 'op'; " FLATTENED_REMEDY;
     }
     r.change.problem = problem;
     *ret_change = r.change;
