@@ -209,13 +209,17 @@ static bool is_join(const struct drs_plan *plan, struct chassis_view label)
     return i < plan->n_joins;
 }
 
-/* An empty table is normal for a lasting query, so only try and explain look for nodes. */
+/* An empty table is normal for a lasting query, so only try and explain warn of every label
+ * without nodes. */
 static void check_place(struct inquiry *q, const struct drs_plan *plan,
                         const struct drs_place *place, bool temporary)
 {
     for (size_t i = 0; i < place->labels.count; i++) {
         struct chassis_view label = place->labels.items[i];
         const char *lack = place->is_relation ? NULL : drs_origins_lack(&q->origins, label);
+        if (lack == NULL && !place->is_relation && !q->incomplete && !has_node(q, plan, label)) {
+            lack = drs_origins_check_label(&q->origins, label);
+        }
         if (place->is_relation && !q->has_relations && !is_join(plan, label)) {
             warn(q, chassis_arena_printf(q->arena,
                                          "'%.*s' matches nothing: these sources have no relations, "
@@ -262,15 +266,25 @@ static struct record_list described_columns(struct inquiry *q, uint64_t source)
     return description.columns;
 }
 
-static bool has_reading_fields(struct inquiry *q, const struct drs_subscription *subscription)
+static struct drs_origin read_origin(struct inquiry *q, const struct drs_subscription *subscription,
+                                     uint64_t number)
 {
+    struct drs_origin origin = {number, .columns = described_columns(q, number)};
     struct drs_resource source;
     struct drs_value body;
     struct chassis_error ignored = {0}; /* check_subscription has reported it */
-    return drs_read_resource(q->txn, DRS_KIND_SOURCE, subscription->source, q->arena, &source,
-                             &ignored) == 0 &&
-           drs_json_parse(source.spec.body, q->arena, &body, &ignored) == 0 &&
-           drs_value_get(drs_value_get(body, "properties"), "readingFields").type == DRS_LIST;
+    if (drs_read_resource(q->txn, DRS_KIND_SOURCE, subscription->source, q->arena, &source,
+                          &ignored) != 0 ||
+        drs_json_parse(source.spec.body, q->arena, &body, &ignored) != 0) {
+        return origin;
+    }
+    struct drs_value properties = drs_value_get(body, "properties");
+    origin.has_readings = drs_value_get(properties, "readingFields").type == DRS_LIST;
+    origin.is_debezium =
+        subscription->pipeline.len == 0 &&
+        drs_value_same(drs_value_get(body, "kind"), drs_text(chassis_view_str("Debezium")));
+    origin.topics = drs_value_get(properties, "topics");
+    return origin;
 }
 
 static void find_origins(struct inquiry *q, const struct drs_plan *plan,
@@ -280,9 +294,7 @@ static void find_origins(struct inquiry *q, const struct drs_plan *plan,
     struct drs_origin *origins = DRS_NEW(q->arena, struct drs_origin, plan->n_inputs);
     size_t n = q->txn != NULL ? plan->n_inputs : 0;
     for (size_t i = 0; i < n; i++) {
-        origins[i] = (struct drs_origin){plan->inputs[i].source,
-                                         described_columns(q, plan->inputs[i].source),
-                                         has_reading_fields(q, &subscriptions[i])};
+        origins[i] = read_origin(q, &subscriptions[i], plan->inputs[i].source);
     }
     q->origins = (struct drs_origins){q->txn,
                                       q->arena,
@@ -355,7 +367,6 @@ static void check_expressions(struct inquiry *q, const struct drs_plan *plan,
             }
         }
     }
-    q->status = q->status != 0 ? q->status : q->origins.status;
 }
 
 /* Its number is 0 unless the store has this query. */
@@ -405,6 +416,7 @@ int drs_read_explanation(struct chassis_txn *txn, const struct drs_spec *query,
     if (txn != NULL && plan->n_inputs != 0) {
         check_labels(&q, plan, query->temporary);
     }
+    q.status = q.status != 0 ? q.status : q.origins.status;
     drs_plan_free(plan);
     if (q.status == 0) {
         *ret_explanation = q.answer;

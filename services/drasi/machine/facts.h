@@ -16,6 +16,8 @@ struct drs_origin {
     uint64_t number;            /* under which its elements are stored, or 0 */
     struct record_list columns; /* of drs_described_column; none if they are not known */
     bool has_readings;          /* its source has `readingFields` */
+    bool is_debezium;           /* and no middleware changes its labels */
+    struct drs_value topics;    /* the source's property */
 };
 
 struct drs_origins {
@@ -38,6 +40,8 @@ struct drs_facts drs_origins_property(void *origins, struct drs_names labels,
                                       struct chassis_view name);
 /* Why no node can ever have the label; NULL if one can. */
 const char *drs_origins_lack(struct drs_origins *origins, struct chassis_view label);
+/* A warning if all sources are of the kind Debezium, and their rows have only other labels. Else NULL. */
+const char *drs_origins_check_label(struct drs_origins *origins, struct chassis_view label);
 /* After the review of a query: a warning if it needs the time of a reading from nodes that have none.
  * Else NULL. */
 const char *drs_origins_check_readings(struct drs_origins *origins);

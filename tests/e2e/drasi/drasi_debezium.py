@@ -286,6 +286,29 @@ def unreadable_events_name_their_setting(running):
     shows(rest, "with `keys`, the rows come without a snapshot", a=1)
 
 
+def a_label_without_rows_warns(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
+    add(broker, {"id": 1}, event("r", {"id": 1}, table="payment_2026"), "erp.dbo.payment")
+    add(broker, {"id": 1}, event("r", {"id": 1}), "erp.dbo.orders")
+    add(broker, {"id": 1}, event("r", {"id": 1}, table="lines", schema="sales"), "erp.sales.lines")
+    add(broker, None, event("t", table="empty"), "erp.dbo.empty")
+    rest.source("shop", "Debezium", brokers=[broker.url], topics=list(broker.topics))
+    rest.source("pushed")
+
+    def warnings_of(label, *sources):
+        name = "-".join([label, *sources])
+        rest.query(name, f"MATCH (n:{label}) RETURN elementId(n) AS id", ["shop", *sources])
+        return rest.status("continuousQueries", name)["warnings"]
+    for label in ("payment", "order", "lines"):
+        text = " ".join(warnings_of(label))
+        check(f"no node has the label '{label}'" in text and "'payment_2026'" in text, text)
+    check(warnings_of("orders") == [], "a table with rows does not warn")
+    check(warnings_of("empty") == [], "nor does an empty one that has its topic")
+    check(warnings_of("order", "pushed") == [], "nor a label that another source may bring")
+    add(broker, {"id": 2}, event("c", {"id": 2}, table="payment"), "erp.dbo.payment")
+    becomes(lambda: rest.status("continuousQueries", "payment")["warnings"], [], "a row ends the warning")
+
+
 def ten_times_the_events(running):
     _, rest, publish = on_a_stream(running)
 
@@ -310,5 +333,5 @@ def ten_times_the_events(running):
 
 main(envelopes_on_a_stream, troubles_of_kafka, compaction_during_a_stop,
      timers_wait_behind_an_open_transaction, a_clock_that_is_behind_is_reported,
-     unreadable_events_name_their_setting,
+     unreadable_events_name_their_setting, a_label_without_rows_warns,
      *[ten_times_the_events] * ALL)
