@@ -20,6 +20,15 @@ up_haproxy_directory() { # DIRECTORY NTH
     echo "$directory"
 }
 
+# Whoever can write to that folder decides what HAProxy runs, and anybody can make one in /tmp.
+up_claim_haproxy_directory() { # DIRECTORY NTH
+    local home
+    home=$(up_haproxy_directory "$1" "$2")
+    [[ $home != "$1"/* ]] || return 0
+    mkdir -m 700 "$home" 2>/dev/null || [ "$(LC_ALL=C stat -c '%u %a %F' "$home")" = "$(id -u) 700 directory" ] ||
+        die "$home is not a folder of this user alone: remove it, or move Draft to a shorter path"
+}
+
 # Prints the number in a pid file if that process has TEXT in its arguments. Numbers are used again.
 up_process() { # FILE TEXT
     local pid
@@ -103,6 +112,7 @@ up_write_project() {
         entrypoints+=${entrypoints:+,}http://127.0.0.1:$(up_grpc "$nodes" $n)
         endpoints+=${endpoints:+, }127.0.0.1:$(up_grpc "$nodes" $n)
         names+=${names:+, }blueprint-$n
+        up_claim_haproxy_directory "$up_dir" $n
     done
     up_endpoint=${endpoints// /}
     local broker catalysts=catalyst dracos=draco replicated=() keys=()

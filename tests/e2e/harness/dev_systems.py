@@ -256,6 +256,21 @@ def up_and_down_leave_others_alone(running):
           "a process that has the number of an earlier run is not ended")
 
 
+def up_takes_no_folder_that_others_can_write(running):
+    system = System(running, "bookworm")
+    system.install_raft()
+    shared, up = Path(running.directory("shared")), system.root / "cmake/dev/up.sh"
+    up.write_text(up.read_text().replace("-le 80", "-le 0").replace("=/tmp/", f"={shared}/")
+                  .replace("    up_check_ports\n", "    exit 0\n"))
+    check(system.dev("up").code == 0 and system.dev("up").code == 0, "its own folder is used again")
+    folder, = shared.iterdir()
+    folder.chmod(0o777)
+    check("not a folder of this user alone" in system.dev("up").err, "one that is open to all is refused")
+    folder.rmdir()
+    folder.symlink_to(running.directory("elsewhere"))
+    check("not a folder of this user alone" in system.dev("up").err, "and so is a link")
+
+
 def cmake_takes_grpc_from_1_51_on(running):
     work = Path(running.directory("grpc"))
     found = run(["pkg-config", "--maximum-traverse-depth=3", "--variable=pcfiledir", "grpc"])
@@ -275,6 +290,7 @@ main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_source
      llhttp_is_unpacked_where_apt_cannot_install_it, another_system_is_told_what_to_install,
      any_system_with_apt_gets_its_packages, a_user_without_sudo_is_stopped_only_for_the_build,
      a_download_that_hangs_or_breaks_leaves_nothing_behind, wrong_arguments_are_named,
+     up_takes_no_folder_that_others_can_write,
      up_and_down_leave_others_alone, foreign_tests_say_that_they_need_micromamba,
      the_quick_run_installs_and_builds_less,
      half_an_installation_is_named, micromamba_and_npm_that_hang_are_named, cmake_takes_grpc_from_1_51_on)
