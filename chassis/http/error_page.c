@@ -1,6 +1,8 @@
 #include "http/error_page.h"
 
+#include "base/dead_stack.h"
 #include "base/utf8.h"
+#include "log/mistake.h"
 #include "rpc/exceptions.h"
 
 void http_append_location(const char *location, struct chassis_buf *out)
@@ -24,6 +26,19 @@ static int invoke_writer(void *data, struct chassis_error *err)
     return 0;
 }
 
+/* The stack below its caller is that of the writer, which has returned. */
+static TAKES_DEAD_STACK bool is_usable(const struct chassis_http_error_page *page)
+{
+    const char *text = page->location != NULL ? page->location : page->html;
+    if (dead_stack_has(DEAD_STACK(), text)) {
+        log_mistake("the page for a failure points to a local variable of its writer, so the usual "
+                    "answer is sent: use the page's arena",
+                    "field", page->location != NULL ? "location" : "html");
+        return false;
+    }
+    return text != NULL;
+}
+
 unsigned http_write_error_page(struct http_exchange *x, const struct chassis_outcome *outcome,
                                unsigned status, struct chassis_buf *out)
 {
@@ -35,8 +50,7 @@ unsigned http_write_error_page(struct http_exchange *x, const struct chassis_out
     chassis_utf8_show(error.text, sizeof error.text);
     struct writer_call w = {
         &x->http->options, {&error, status, x->method, x->path, x->wants_html}, {.arena = &arena}};
-    bool has_page = rpc_run_catching(invoke_writer, &w, NULL) == 0 &&
-                    (w.page.html != NULL || w.page.location != NULL);
+    bool has_page = rpc_run_catching(invoke_writer, &w, NULL) == 0 && is_usable(&w.page);
     chassis_buf_fini(&x->error_location);
     x->has_error_page = has_page;
     if (has_page && w.page.location != NULL) {

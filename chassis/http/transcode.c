@@ -320,21 +320,31 @@ enum http_result http_rpc_open(struct http_exchange *x, uint64_t deadline_ns)
     return HTTP_CONTINUE;
 }
 
-/* Where the chassis has given the answer a type, that of the handler is left out. */
+/* Whether the chassis has a header of its own in the place of the handler's. */
+static bool is_replaced(const struct http_exchange *x, const char *name)
+{
+    if (strcmp(name, "content-type") == 0) {
+        return http_pairs_has(&x->response.headers, "Content-Type");
+    }
+    return x->has_error_page &&
+           (strcmp(name, "cache-control") == 0 || strcmp(name, "location") == 0);
+}
+
 void http_add_call_headers(struct http_exchange *x)
 {
     const char *name, *value;
     for (size_t at = 0; http_pairs_next(&x->out_headers, &at, &name, &value);) {
-        if (strcmp(name, "content-type") != 0 ||
-            !http_pairs_has(&x->response.headers, "Content-Type")) {
+        if (!is_replaced(x, name)) {
             http_add_header(x, name, value);
         }
     }
     if (x->body_headers.len != 0 && (x->code == 0 || http_begun(x))) {
         chassis_buf_append_view(&x->response.headers, chassis_buf_view(&x->body_headers));
     }
-    /* No cache may show it to the next user, unless the handler says so. */
-    if (x->is_private && !http_pairs_has(&x->out_headers, "cache-control") &&
+    /* No cache may show it to the next user, unless the handler says so. A page for a failure
+     * is only for this client, and a redirect to the login must not outlast the login. */
+    if ((x->is_private || x->has_error_page) &&
+        !http_pairs_has(&x->response.headers, "cache-control") &&
         !http_pairs_has(&x->response.headers, "Cache-Control")) {
         http_add_header(x, "Cache-Control", "no-store");
     }

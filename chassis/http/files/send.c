@@ -119,10 +119,12 @@ static void add_default(const struct sending *s, struct chassis_buf *headers, co
 static void list_headers(const struct sending *s, struct http_selection selection,
                          struct chassis_buf *headers)
 {
+    const struct http_exchange *x = chassis_call_transport(s->call);
     const char *cache_control = s->folder->cache_control;
+    const char *usual = x->is_private ? "no-store" : "no-cache";
     char date[HTTP_DATE_SIZE], range[HTTP_CONTENT_RANGE_SIZE];
     add_default(s, headers, "etag", s->etag);
-    add_default(s, headers, "cache-control", cache_control != NULL ? cache_control : "no-cache");
+    add_default(s, headers, "cache-control", cache_control != NULL ? cache_control : usual);
     http_pairs_add(headers, "vary", s->is_fallback ? "Accept, Accept-Encoding" : "Accept-Encoding");
     if (s->folder->untrusted) {
         http_pairs_add(headers, "content-security-policy",

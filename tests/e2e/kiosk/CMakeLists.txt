@@ -1,7 +1,8 @@
 # The service of chassis/files.py and chassis/forms.py.
 set_source_files_properties(kiosk.c PROPERTIES COMPILE_OPTIONS -Wno-missing-prototypes)
 chassis_service(NAME kiosk SOURCES kiosk.c TESTS kiosk_test.c)
-set_source_files_properties(kiosk_test.c PROPERTIES COMPILE_DEFINITIONS SOURCE="${PROJECT_SOURCE_DIR}")
+set_source_files_properties(kiosk_test.c functions_test.c
+    PROPERTIES COMPILE_DEFINITIONS SOURCE="${PROJECT_SOURCE_DIR}")
 
 chassis_test(NAME web KIND unit SOURCES web_test.c LIBS chassis::test ARGS --seeds 3)
 chassis_test(NAME route_functions KIND unit SOURCES functions_test.c LIBS chassis::test ARGS --seeds 3)

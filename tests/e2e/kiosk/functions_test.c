@@ -1,4 +1,7 @@
 /* Routes and forms that are functions, and the page for their failures, in the test kit. */
+#include <stdio.h>
+
+#include <chassis/files.h>
 #include <chassis/forms.h>
 #include <chassis/test.h>
 #include <chassis/web.h>
@@ -32,7 +35,9 @@ ROUTE(send_on)
 ROUTE(allow_caching)
 {
     chassis_call_set_header(call, "cache-control", chassis_view_str("private, max-age=5"));
-    return chassis_http_html(call, "<p>");
+    return chassis_http_query(call, "fail") != NULL
+               ? chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "log in again")
+               : chassis_http_html(call, "<p>");
 }
 
 static int log_in(struct chassis_call *call, const struct chassis_form *form,
@@ -53,10 +58,15 @@ static int authenticate(struct chassis_call *call, struct chassis_json *claims, 
     return 0;
 }
 
-static void write_page(const struct chassis_http_failure *failure,
-                       struct chassis_http_error_page *page, void *data)
+__attribute__((no_sanitize_address)) static void
+write_page(const struct chassis_http_failure *failure, struct chassis_http_error_page *page,
+           void *data)
 {
-    if (failure->wants_html && failure->status == 401) {
+    char local[40], *volatile hidden = local; /* from the compiler, which would warn */
+    if (strcmp(failure->path, "/local") == 0) {
+        snprintf(local, sizeof local, "<h1>%u</h1>", failure->status);
+        page->html = hidden;
+    } else if (failure->wants_html && failure->status == 401) {
         page->location = "/login";
     } else if (failure->wants_html) {
         page->html = chassis_arena_printf(page->arena, "<h1>%u</h1>%s", failure->status,
@@ -81,6 +91,9 @@ static void setup(struct chassis *c)
         chassis_with_http_route(c, &routes[i]);
     }
     chassis_with_form_route(c, &(struct chassis_form_route){"/login", .function = log_in});
+    chassis_with_folder(c, &(struct chassis_folder){"/own", SOURCE "/docs", .scope = ""});
+    chassis_with_folder(c, &(struct chassis_folder){"/lasting", SOURCE "/docs", .scope = "",
+                                                    .cache_control = "private, max-age=9"});
     chassis_with_authenticator(c, authenticate, NULL);
     chassis_with_error_page(c, write_page, NULL);
     key = chassis_cookie_key(c, "key");
@@ -152,6 +165,34 @@ static void no_cache_keeps_what_is_one_users(struct chassis_test *t)
     expect_header(t, "cache-control", "private, max-age=5");
 }
 
+static void a_private_file_has_one_rule_for_caches(struct chassis_test *t)
+{
+    chassis_test_header(t, "cookie", "who=ann");
+    chassis_test_request(t, "GET", "/lasting/guide/handlers.md", NULL, 200, NULL);
+    expect_header(t, "cache-control", "private, max-age=9");
+    chassis_test_request(t, "GET", "/own/guide/handlers.md", NULL, 200, NULL);
+    expect_header(t, "cache-control", "no-store");
+}
+
+static void no_cache_keeps_the_page_for_a_failure(struct chassis_test *t)
+{
+    chassis_test_header(t, "accept", "text/html");
+    chassis_test_request(t, "GET", "/refuse?item=tea", NULL, 404, "<h1>404</h1>");
+    expect_header(t, "cache-control", "no-store");
+    chassis_test_header(t, "cookie", "who=ann");
+    chassis_test_request(t, "GET", "/kept?fail", NULL, 303, NULL);
+    expect_header(t, "cache-control", "no-store");
+}
+
+static void a_page_in_a_local_variable_is_not_sent(struct chassis_test *t)
+{
+    chassis_test_header(t, "accept", "text/html");
+    chassis_test_request(t, "GET", "/local", NULL, 404, NULL);
+    expect_header(t, "content-type", "application/json");
+}
+
 CHASSIS_TEST_MAIN(setup, a_function_takes_its_own_path_alone,
                   the_status_of_a_function_ends_its_call, a_location_stays_one_header,
-                  a_browser_gets_the_page_for_a_failure, no_cache_keeps_what_is_one_users)
+                  a_browser_gets_the_page_for_a_failure, no_cache_keeps_what_is_one_users,
+                  a_private_file_has_one_rule_for_caches, no_cache_keeps_the_page_for_a_failure,
+                  a_page_in_a_local_variable_is_not_sent)
