@@ -59,6 +59,9 @@ function(_chassis_make_strict target contracts)
         endif()
     endforeach()
     target_compile_options(${target} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:-Werror=return-type>)
+    # The variables of an inlined function would seem alive, so none that has some on the stack is inlined.
+    target_compile_options(${target} PRIVATE
+        "$<$<COMPILE_LANG_AND_ID:C,GNU>:--param=large-stack-frame=0;--param=large-stack-frame-growth=0>")
     # clang names a wrong enum in a literal only if neither macro comes from a system header.
     set(headers chassis/)
     foreach(contract IN LISTS contracts)
@@ -119,7 +122,7 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
         # For the stack of a crash. With DWARF 5, addr2line 2.40 can name the wrong file.
         target_compile_options(${ARG_NAME} PRIVATE -funwind-tables
             $<$<CONFIG:Debug,RelWithDebInfo>:-gdwarf-4>)
-        # No check can see that a block has ended, or a function that was inlined. So their variables stay.
+        # No check can see that a block has ended. So its variables stay.
         target_compile_options(${ARG_NAME} PRIVATE
             $<$<OR:$<COMPILE_LANG_AND_ID:C,GNU>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-fstack-reuse=none>)
         _chassis_find_fast_linker(linker)

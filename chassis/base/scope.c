@@ -1,10 +1,17 @@
 #include "base/scope.h"
 
 #include "base/arena_checks.h"
+#include "base/dead_stack.h"
 
 enum { ORIGINS_MAX = 128 };
 
 _Thread_local struct scope *scope_current;
+
+/* Such as that of a coroutine, whose blocks may outlast the scope. */
+static bool runs_on_other_stack(void)
+{
+    return dead_stack_below(__builtin_frame_address(0)).size == 0;
+}
 
 static void open_arena(struct scope *scope)
 {
@@ -18,7 +25,7 @@ static void open_arena(struct scope *scope)
 struct chassis_arena *scope_get_arena(void)
 {
     struct scope *scope = scope_current;
-    if (scope == NULL || !scope->keeps) {
+    if (scope == NULL || !scope->keeps || runs_on_other_stack()) {
         return NULL;
     }
     open_arena(scope);
@@ -28,7 +35,7 @@ struct chassis_arena *scope_get_arena(void)
 struct scope_origin *scope_get_origin(const void *address, size_t len)
 {
     struct scope *scope = scope_current;
-    if (scope == NULL) {
+    if (scope == NULL || runs_on_other_stack()) {
         return NULL;
     }
     CHASSIS_ASSERT(!scope->keeps);

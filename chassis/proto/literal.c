@@ -186,6 +186,19 @@ static struct chassis_arena *get_spare_arena(const void *code)
     return origin != NULL && origin->uses++ < SCOPE_ORIGIN_COPIES ? &scope->arena : NULL;
 }
 
+/* AddressSanitizer may keep local variables on a stack of its own. */
+__attribute__((weak)) void *asan_get_fake_stack(void) __asm__("__asan_get_current_fake_stack");
+__attribute__((weak)) void *
+asan_find_in_fake_stack(void *stack, const void *address, void **begin,
+                        void **end) __asm__("__asan_addr_is_in_fake_stack");
+
+bool chassis_is_local_(const void *object)
+{
+    return dead_stack_below(object).size != 0 ||
+           (asan_get_fake_stack != NULL &&
+            asan_find_in_fake_stack(asan_get_fake_stack(), object, NULL, NULL) != NULL);
+}
+
 void *chassis_outlive_(const void *data, size_t len)
 {
     void *copy = alloc_within_bound(len);

@@ -6,6 +6,7 @@
 
 #include <chassis/sql.h>
 
+#include "base/dead_stack.h"
 #include "base/list.h"
 #include "os/shard.h"
 #include "runtime/internal.h"
@@ -268,6 +269,9 @@ bool sql_value_i64(const struct chassis_sql_value *value, int64_t *ret_number);
 /* statement.c */
 /* Whether this thread may use the database now. */
 int sql_check_use(const struct chassis_sql *sql, struct chassis_error *err);
+/* Refuses a query that points into `dead`. That fails a transaction, as any failed statement does. */
+int sql_check_live(struct chassis_sql *sql, const struct chassis_sql_query *query,
+                   struct dead_stack dead, struct chassis_error *err);
 /* The same, and refuses a `message` that is none. */
 int sql_check_message(struct chassis_sql *db, const void *message, struct chassis_error *err);
 /* A statement as a transaction of its own, without span and log. `arena` NULL = drop the rows. */

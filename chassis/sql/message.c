@@ -108,9 +108,11 @@ int sql_check_message(struct chassis_sql *db, const void *message, struct chassi
     return sql_report_mistake(db->db, &why, err);
 }
 
-int chassis_sql_get(struct chassis_sql *db, struct chassis_sql_query query,
-                    struct chassis_arena *arena, void *message, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql_get(struct chassis_sql *db, struct chassis_sql_query query,
+                                     struct chassis_arena *arena, void *message,
+                                     struct chassis_error *err)
 {
+    CHASSIS_TRY(sql_check_live(db, &query, DEAD_STACK(), err));
     struct chassis_sql_result result = {0};
     struct chassis_error why = {0};
     CHASSIS_TRY(arena_use_default(&arena, err));
@@ -188,10 +190,11 @@ int sql_fill_list(const struct chassis_sql_result *result, struct chassis_arena 
     return 0;
 }
 
-int chassis_sql_list(struct chassis_sql *db, struct chassis_sql_query query,
-                     struct chassis_arena *arena, void *message, const char *field,
-                     struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql_list(struct chassis_sql *db, struct chassis_sql_query query,
+                                      struct chassis_arena *arena, void *message, const char *field,
+                                      struct chassis_error *err)
 {
+    CHASSIS_TRY(sql_check_live(db, &query, DEAD_STACK(), err));
     struct chassis_sql_result result = {0};
     struct chassis_error why = {0};
     CHASSIS_TRY(arena_use_default(&arena, err));
@@ -235,9 +238,10 @@ static int send_rows(struct chassis_call *call, struct chassis_sql *db, struct r
     return 0;
 }
 
-int chassis_sql_send(struct chassis_call *call, struct chassis_sql *db,
-                     struct chassis_sql_query query, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql_send(struct chassis_call *call, struct chassis_sql *db,
+                                      struct chassis_sql_query query, struct chassis_error *err)
 {
+    CHASSIS_TRY(sql_check_live(db, &query, DEAD_STACK(), err));
     const struct chassis_method *method = chassis_call_method(call);
     bool streams = method->kind == CHASSIS_SERVER_STREAM || method->kind == CHASSIS_BIDI_STREAM;
     if (!streams || method->response == NULL || (db != NULL && db->txn != NULL)) {
@@ -275,8 +279,8 @@ static int answer(struct chassis_call *call, struct chassis_sql *db, struct read
     return 0;
 }
 
-void chassis_sql_reply(struct chassis_call *call, struct chassis_sql *db,
-                       struct chassis_sql_query query)
+TAKES_DEAD_STACK void chassis_sql_reply(struct chassis_call *call, struct chassis_sql *db,
+                                        struct chassis_sql_query query)
 {
     struct chassis_sql_result result = {0};
     struct chassis_error err;
@@ -288,8 +292,12 @@ void chassis_sql_reply(struct chassis_call *call, struct chassis_sql *db,
                           "chassis_sql_reply answers only RPCs, and not within a transaction");
         return;
     }
-    chassis_arena_init(&arena, room, sizeof room, 0);
     chassis_error_clear(&err);
+    if (sql_check_live(db, &query, DEAD_STACK(), &err) != 0) {
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    chassis_arena_init(&arena, room, sizeof room, 0);
     int rc = chassis_sql(db, query, &arena, &result, &err);
     struct reader reader = {.result = &result, .arena = &arena};
     if (rc != 0 || answer(call, db, &reader, &err) != 0) {

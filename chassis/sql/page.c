@@ -277,10 +277,11 @@ static int check_for_nulls(struct listing *l, struct chassis_sql *db,
     return rc != 0 || find_keys(l, &result, &why) == 0 ? rc : sql_report_mistake(db->db, &why, err);
 }
 
-int chassis_sql_page(struct chassis_call *call, struct chassis_sql *db,
-                     struct chassis_sql_query query, struct chassis_paging paging, void *response,
-                     struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql_page(struct chassis_call *call, struct chassis_sql *db,
+                                      struct chassis_sql_query query, struct chassis_paging paging,
+                                      void *response, struct chassis_error *err)
 {
+    CHASSIS_TRY(sql_check_live(db, &query, DEAD_STACK(), err));
     struct listing l = {.arena = chassis_call_answer_arena(call)};
     struct chassis_error why = {0};
     struct chassis_page page;

@@ -91,6 +91,58 @@ static int check_query(const struct chassis_sql_query *query, struct chassis_err
     return has_list ? sql_check_lists(query, why) : 0;
 }
 
+static bool is_dead(const struct chassis_sql_value *v, struct dead_stack dead)
+{
+    if (v->type != CHASSIS_SQL_ITEMS) {
+        return (v->type == CHASSIS_SQL_TEXT || v->type == CHASSIS_SQL_BYTES) && v->view.len != 0 &&
+               dead_stack_has(dead, v->view.data);
+    }
+    const struct chassis_sql_items *items = v->items;
+    if (dead_stack_has(dead, items) || (items->n != 0 && dead_stack_has(dead, items->array))) {
+        return true;
+    }
+    for (size_t i = 0; i < items->n; i++) {
+        struct chassis_sql_value item = items->at(items->array, i);
+        if (item.type == CHASSIS_SQL_TEXT && dead_stack_has(dead, item.view.data)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static __attribute__((cold)) int refuse_dead(struct chassis_sql *sql, size_t value_number,
+                                             struct chassis_error *err)
+{
+    struct chassis_error why = {0};
+    char part[32] = "its text";
+    CHASSIS_TRY(sql_check_use(sql, err));
+    if (value_number != 0) {
+        snprintf(part, sizeof part, "value $%zu", value_number);
+    }
+    chassis_error_set(&why, CHASSIS_INTERNAL,
+                      "a statement is not run, because %s points to a local variable of a function "
+                      "that has returned",
+                      part);
+    if (sql->txn != NULL && sql->txn->failure.code == 0) {
+        sql->txn->failure = why;
+    }
+    return sql_report_mistake(sql->db, &why, err);
+}
+
+int sql_check_live(struct chassis_sql *sql, const struct chassis_sql_query *query,
+                   struct dead_stack dead, struct chassis_error *err)
+{
+    if (dead_stack_has(dead, query->text)) {
+        return refuse_dead(sql, 0, err);
+    }
+    for (size_t i = 0; i < query->n_values; i++) {
+        if (dead_stack_has(dead, &query->values[i]) || is_dead(&query->values[i], dead)) {
+            return refuse_dead(sql, i + 1, err);
+        }
+    }
+    return 0;
+}
+
 struct request {
     struct sql_wait *wait;
     struct chassis_sql_query query;
@@ -285,31 +337,36 @@ static int run(struct chassis_sql *sql, struct chassis_sql_query query, struct c
     return rc != 0 ? chassis_error_set(err, rc, "%s", failure->text) : 0;
 }
 
-int chassis_sql(struct chassis_sql *db, struct chassis_sql_query query, struct chassis_arena *arena,
-                struct chassis_sql_result *ret_result, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql(struct chassis_sql *db, struct chassis_sql_query query,
+                                 struct chassis_arena *arena, struct chassis_sql_result *ret_result,
+                                 struct chassis_error *err)
 {
+    CHASSIS_TRY(sql_check_live(db, &query, DEAD_STACK(), err));
     int rc = arena_use_default(&arena, err);
     return rc == 0 ? run(db, query, arena, ret_result, err) : rc;
 }
 
-int chassis_sql_exec(struct chassis_sql *db, struct chassis_sql_query query,
-                     struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql_exec(struct chassis_sql *db, struct chassis_sql_query query,
+                                      struct chassis_error *err)
 {
+    CHASSIS_TRY(sql_check_live(db, &query, DEAD_STACK(), err));
     return run(db, query, NULL, NULL, err);
 }
 
-int chassis_sql_change(struct chassis_sql *db, struct chassis_sql_query query,
-                       struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql_change(struct chassis_sql *db, struct chassis_sql_query query,
+                                        struct chassis_error *err)
 {
+    CHASSIS_TRY(sql_check_live(db, &query, DEAD_STACK(), err));
     struct chassis_sql_result result = {0};
     int rc = run(db, query, NULL, &result, err);
     return rc == 0 && result.changed == 0 ? chassis_error_set(err, CHASSIS_NOT_FOUND, "not found")
                                           : rc;
 }
 
-int chassis_sql_get_i64(struct chassis_sql *db, struct chassis_sql_query query, int64_t *ret_number,
-                        struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql_get_i64(struct chassis_sql *db, struct chassis_sql_query query,
+                                         int64_t *ret_number, struct chassis_error *err)
 {
+    CHASSIS_TRY(sql_check_live(db, &query, DEAD_STACK(), err));
     struct chassis_sql_result result = {0};
     struct chassis_error why = {0};
     struct chassis_arena arena;

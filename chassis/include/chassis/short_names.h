@@ -31,7 +31,13 @@
  *
  * A literal lives until its handler has returned and the answer is sent. So it does in a route, a form, a
  * consumer, background work, a cache's loader and a test. It ends with its block in a handler that sends a
- * stream, on any other thread, and once a handler has made 1 MiB of literals and queries.
+ * stream, on any other thread, in a coroutine, and once a handler has made 1 MiB of literals and queries.
+ * In C++, one that is static or on the heap lives as long as its object.
+ *
+ * A message or a query is refused if it points to a local variable of a function that has returned. That
+ * cannot be seen if the function was inlined, or if the sender's own frame has taken the variable's place.
+ * Nor does chassis_encode look. With gcc, chassis_service makes local variables outlast their blocks, and
+ * STRICT keeps C functions that have some from being inlined. A coroutine's stack must not be a local array.
  *
  * A literal gives each field that is zero its default, so a string of proto3 is "". A required number of
  * proto2 stays as it is. An optional field that is not zero counts as set. Give an optional number
@@ -95,6 +101,7 @@ extern "C" {
 void *chassis_literal_(ProtobufCMessage *message);
 void *chassis_complete_(ProtobufCMessage *message);
 void *chassis_outlive_deeply_(const ProtobufCMessage *message);
+bool chassis_is_local_(const void *object); /* whether it lies on the stack of this thread */
 void chassis_mark_set_(ProtobufCMessage *message, const void *member, const char *name);
 struct chassis_block_arena_ *chassis_begin_block_(void);
 void chassis_end_block_(struct chassis_block_arena_ **block);

@@ -29,6 +29,7 @@ RIGHT = {
     "cxx_literal_as_pointer": EUROS, "cxx_literal_in_answer": EUROS, "cxx_query_in_branch": {"id": "Ann"},
     "cxx_long_literal_changed": {"rows": [{"name": "x" * 400, "count": 2}]},
     "cxx_text_copied": {"note": "x" * 100},
+    "literal_of_coroutine": EUROS, "cxx_static_literal": EUROS, "cxx_static_query": {"id": "Ann"},
     # As the manual says.
     "zero_in_literal": {}, "item_changed_later": {"rows": [{"count": 1}]},
     "literal_reused": {"tips": [{"unit": "EUR"}] * 2},
@@ -52,6 +53,8 @@ FAILED = {
     "local_in_request": f"Mirror': field 'id{LOCAL}", "local_in_fanout": f"Mirror': field 'id{LOCAL}",
     "local_in_event": f"'id{LOCAL}", "local_in_loader": f"loader: field 'name{LOCAL}",
     "too_many_literals_in_answer": f"]{LOCAL}",
+    "local_as_statement": "its text points to a local", "local_in_query": "$1 points to a local",
+    "local_list_in_query": "$1 points to a local",
     "invalid_text": "'id' is not valid UTF-8", "request_without_init": "__INIT",
     "unknown_database": "the database is not open",
 }
@@ -77,10 +80,11 @@ def build(running, compiler, *flags, package="chassis"):
     cxx = {"gcc": "g++", "clang": "clang++"}[compiler]
     options = [*flags, "-w", "-D_GNU_SOURCE", "-DCHASSIS_SHORT_NAMES", f"-I{contract}",
                *must("pkg-config", "--cflags", "chassis").split()]
-    must(compiler, "-std=c17", "-c", SLIPS / "slips.c", *options, cwd=work)
+    must(compiler, "-std=c17", "-c", SLIPS / "slips.c", SLIPS / "stacks.c", *options, cwd=work)
     must(cxx, "-std=c++17", "-c", SLIPS / "cxx_slips.cc", *options, cwd=work)
-    must(cxx, "-o", "slips", *flags, "-Wl,--export-dynamic-symbol=slip_*", "slips.o", "cxx_slips.o",
-         *glob.glob(f"{contract}/*.o"), *must("pkg-config", "--libs", package).split(), cwd=work)
+    must(cxx, "-o", "slips", *flags, "-Wl,--export-dynamic-symbol=slip_*", "slips.o", "stacks.o",
+         "cxx_slips.o", *glob.glob(f"{contract}/*.o"), *must("pkg-config", "--libs", package).split(),
+         cwd=work)
     return f"{work}/slips"
 
 
@@ -191,16 +195,19 @@ def loops_and_streams_run_in_level_memory(running):
 def a_test_names_the_rest(running):
     plain = build(running, "gcc", "-O2", "-DTESTED", package="chassis-test")
     checked = build(running, "gcc", "-O1", "-DTESTED", "-fsanitize=address", package="chassis-test")
+    fake_stack = os.environ.get("ASAN_OPTIONS", "") + " detect_stack_use_after_return=1"  # as newer compilers
     kept = ["stream_message_kept", "stream_message_kept_past_end", "literal_kept_past_block"]
     for program, slips, text in (
             (plain, ["literal_in_branch", "query_in_branch"], None),
-            (checked, ["literal_in_branch", "query_in_branch"], None),
+            (checked, ["literal_in_branch", "query_in_branch", "cxx_literal_as_pointer", "cxx_static_query"],
+             None),
             (plain, ["local_numbers", "local_in_item", "local_in_loader"], "points to a local variable"),
             (plain, [*kept, "absent_message", "append_on_another_thread"], "1 failed"),
             (checked, [*kept, "result_in_global", "literal_in_global", "copy_in_global", "list_in_global",
                        "freed_text", "cxx_long_string"], "heap-use-after-free")):
         for slip in slips:
-            done = run(["sh", "-c", '"$0" --seeds 1 2>&1', program], env={"SLIP": slip})
+            done = run(["sh", "-c", '"$0" --seeds 1 2>&1', program],
+                       env={"SLIP": slip, "ASAN_OPTIONS": fake_stack})
             found = done.code == 0 if text is None else done.code != 0 and text in done.out
             shown = done.out.replace("ERROR", "error")[-2000:]  # a sanitizer's line would fail this test
             check(found, f"{slip}: {text or 'passes'}" + f"\n{shown}" * (not found))
@@ -222,6 +229,8 @@ def the_compiler_names_wrong_types_and_ignored_statuses(running):
 include_directories({SLIPS})
 chassis_proto(TARGET api SERVICES PREFIX till IMPORTS {SLIPS} PROTOS till.proto)
 chassis_service(NAME strict SOURCES wrong.c right.c SHORT_NAMES STRICT LIBS api)
+chassis_service(NAME inlined SOURCES {SLIPS}/inlined.c SHORT_NAMES STRICT LIBS api)
+target_compile_options(inlined PRIVATE -O2 -w)
 chassis_service(NAME old SOURCES old.c SHORT_NAMES LIBS api)""".replace("@project@", "strict"))
     for compiler in "gcc", "clang":
         must("cmake", "-G", "Ninja", "-B", compiler, f"-DCMAKE_C_COMPILER={compiler}",
@@ -232,6 +241,8 @@ chassis_service(NAME old SOURCES old.c SHORT_NAMES LIBS api)""".replace("@projec
         missed = [slip for n, slip in enumerate(slips) if n not in named]
         check(not missed, f"{compiler} names each of {len(slips)} slips {missed or ''}")
         check(not re.search(r"(right|old)\.c:\d+:\d+: ", said), "nothing in right code, or an older project")
+    said = must(source / "gcc/inlined")
+    check(f"'numbers{LOCAL}" in said, f"gcc inlines no function with a local array: {said}")
 
 
 main(gcc_without_optimisation, gcc_with_optimisation, clang_without_optimisation, clang_with_optimisation,

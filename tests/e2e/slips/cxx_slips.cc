@@ -36,6 +36,35 @@ SLIP(cxx_query_in_branch)
     return chassis_sql_get(db, query, nullptr, res, err);
 }
 
+// No slips: a static object owns what it holds.
+static till_Sum *get_usual_sum()
+{
+    static const auto sum = till_Sum(.unit = std::string("EUR").data(), .cents = 450);
+    return sum;
+}
+
+SLIP(cxx_static_literal)
+{
+    THEN_OVERWRITE(get_usual_sum());
+    res->sum = get_usual_sum();
+    return 0;
+}
+
+static chassis_sql_query get_usual_query()
+{
+    static const int32_t numbers[] = {1};
+    static const auto statement = CHASSIS_SQL("SELECT $1 AS id WHERE 1 IN ($2)", std::string("Ann"),
+                                              CHASSIS_SQL_LIST(numbers, 1));
+    static const chassis_sql_query query = statement;
+    return query;
+}
+
+SLIP(cxx_static_query)
+{
+    THEN_OVERWRITE(get_usual_query());
+    return chassis_sql_get(db, get_usual_query(), nullptr, res, err);
+}
+
 SLIP(cxx_text_copied)
 {
     CHASSIS_SET(res, note, chassis_answer_text(std::string(100, 'x')));

@@ -29,4 +29,16 @@ extern struct chassis_client *till; /* the service itself */
         return 0;                                                                                  \
     } while (0)
 
+/* Runs the statement, ends the literals that it has made, and uses their memory again. */
+#define THEN_OVERWRITE(...)                                                                        \
+    for (int turn = 0; turn < 2; turn++) {                                                         \
+        CHASSIS_BLOCK_ARENA();                                                                     \
+        if (turn == 0) {                                                                           \
+            __VA_ARGS__;                                                                           \
+        }                                                                                          \
+        for (int i = 0; turn == 1 && i < 4; i++) {                                                 \
+            (void)till_Sum(.cents = 7);                                                            \
+        }                                                                                          \
+    }
+
 #endif

@@ -9,7 +9,8 @@ extern "C++" {
 #include <type_traits>
 
 /* Points to a deep copy of a literal, whose temporaries end sooner. Where a literal cannot outlive its
- * block, the copy is within the object, so that the chassis can tell if a response points to it. */
+ * block, the copy is within the object, so that the chassis can tell if a response points to it.
+ * So it is for an object that is static or on the heap, which may outlive the handler. */
 template <typename T> class chassis_literal_object_
 {
   public:
@@ -17,7 +18,7 @@ template <typename T> class chassis_literal_object_
     {
         chassis_arena_init(&arena_, first_, sizeof first_, 0);
         chassis_complete_(&fields.base);
-        void *copy = chassis_outlive_deeply_(&fields.base);
+        void *copy = chassis_is_local_(this) ? chassis_outlive_deeply_(&fields.base) : nullptr;
         message_ =
             static_cast<T *>(copy != nullptr ? copy : (chassis_message_copy)(&fields, &arena_));
     }

@@ -3,6 +3,8 @@
 #ifndef CHASSIS_CXX_SQL_HPP
 #define CHASSIS_CXX_SQL_HPP
 
+extern "C" bool chassis_is_local_(const void *object);
+
 extern "C++" {
 #include <string>
 #include <string_view>
@@ -60,7 +62,7 @@ struct chassis_sql_argument_ {
 };
 
 /* Owns the array of a query's values, and a copy of each temporary text. Named texts, bytes and the
- * items of lists are borrowed. */
+ * items of lists are borrowed. A local one hands out copies that outlive its block. */
 template <typename... T> class chassis_sql_statement_
 {
   public:
@@ -74,24 +76,30 @@ template <typename... T> class chassis_sql_statement_
     chassis_sql_statement_(const chassis_sql_statement_ &) = delete;
     operator chassis_sql_query() const
     {
-        return chassis_sql_query_(values_, n_);
+        const char *text = reinterpret_cast<const char *>(values_[0].view.data);
+        return is_local_ ? chassis_sql_query_(values_, n_)
+                         : chassis_sql_query{text, values_ + 1, n_ - 1};
     }
 
   private:
+    const void *keep(const void *data, size_t len) const
+    {
+        return is_local_ ? chassis_outlive_(data, len) : data;
+    }
     void add(const chassis_sql_argument_ &argument)
     {
         chassis_sql_value value = argument.value;
         if (value.type == CHASSIS_SQL_ITEMS) {
             lists_[n_] = *value.items;
-            value = chassis_sql_items_(&lists_[n_]);
+            value.items = static_cast<const chassis_sql_items *>(keep(&lists_[n_], sizeof *lists_));
         } else if (value.type == CHASSIS_SQL_TEXT && argument.temporary) {
             texts_[n_].assign(reinterpret_cast<const char *>(value.view.data), value.view.len);
-            value.view = chassis_view(chassis_outlive_(texts_[n_].c_str(), value.view.len + 1),
-                                      value.view.len);
+            value.view = chassis_view(keep(texts_[n_].c_str(), value.view.len + 1), value.view.len);
         }
         values_[n_++] = value;
     }
 
+    const bool is_local_ = chassis_is_local_(this);
     size_t n_ = 0;
     chassis_sql_value values_[sizeof...(T) + 1] = {}; /* the text comes first */
     chassis_sql_items lists_[sizeof...(T) + 1] = {};
