@@ -44,6 +44,8 @@ def it_asks_and_deletes_only_the_prefix(running):
         revision = c.delete("many/0000007").meta.revision
         unasked = dctl(node.address, "kv", "del", "--prefix", "many/", stdin="y\n")
         check(unasked.code == 1 and "--yes" in unasked.err, f"without a terminal: {unasked.err}")
+        unset = dctl(node.address, "kv", "del", "--prefix", "", "--yes")
+        check(unset.code == 2 and "without --yes" in unset.err, f"a script's empty prefix: {unset.err}")
         declined = answer_on_terminal(node, b"\n")
         check(declined.returncode == 1 and "deletes 299 records" in declined.stderr, declined.stderr)
         check(len(c.records("many/")[0]) == 299, "nothing is deleted without a yes")

@@ -101,6 +101,10 @@ int dctl_kv_delete_prefix(struct dctl *d, char *prefix, struct chassis_error *er
     if (dctl_flag(d, "expect")) {
         return dctl_usage(d, "--expect is for one record, and not for --prefix");
     }
+    if (prefix[0] == '\0' && dctl_flag(d, "yes")) { /* most likely a script's unset variable */
+        return dctl_usage(
+            d, "the prefix is empty: to delete all records of the type, run this without --yes");
+    }
     req.key_prefix = prefix;
     CHASSIS_TRY(dctl_kind(d, &req.kind, err));
     if (!dctl_connect(d, &key_value_delete_prefix_method, err)) {
