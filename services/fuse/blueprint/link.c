@@ -243,7 +243,9 @@ static void process_put(void *data, const SD(Process) * p)
                     .deployment = strtoull(metadata_of(p, "draft.deployment"), NULL, 10)},
     };
     fuse_model_put_instance(link->model, &instance, p->incarnation);
-    if (strcmp(metadata_of(p, "draft.marks_streams"), "true") == 0) {
+    /* An instance that is starting may not have sent its metadata yet. */
+    if (instance.state == FUSE_INSTANCE_STARTING ||
+        strcmp(metadata_of(p, "draft.marks_streams"), "true") == 0) {
         return;
     }
     if (fuse_model_note_unmarked_streams(link->model, p->pid) && p->ip_address[0] != '\0' &&
