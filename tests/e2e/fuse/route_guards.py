@@ -16,6 +16,7 @@ from findings import findings
 from http2 import Http2
 from processes import free_port
 from proxy import both_proxies, differs
+from registered import initialize
 
 ROUTE = "type.googleapis.com/core.control_plane.networking.v1.Route"
 
@@ -173,7 +174,8 @@ def a_guard_belongs_to_its_target(running):
 
 def likely_slips_get_a_warning(running):
     files = Authority(running.directory("door")).issue("a.test")
-    fuse = running.member("fuse", running.cluster(1), [
+    blueprint = running.cluster(1)
+    fuse = running.member("fuse", blueprint, [
         f"--fuse.secrets.a={','.join(files)}",
         f"--fuse.listeners.tls=https://127.0.0.1:{free_port()}?secret=a"])
 
@@ -188,10 +190,20 @@ def likely_slips_get_a_warning(running):
     check(all("is no secret" in warnings(f"--set-header={name}: a") for name in ("Authorization", "Cookie"))
           and "secret" not in warnings("--set-header=X-Team: a"), "a credential that viewers can read")
 
+    dropped = "warning: this drops the guard allow_addresses"
+    check(dropped not in warnings("--allow=10.0.0.0/8") + warnings("--allow=10.1.0.0/16")
+          and dropped in warnings("--request-timeout=5s"), "a route that is replaced without its guard")
+    check(dropped not in warnings() + warnings("--allow=10.0.0.0/8")
+          and dropped in dctl_ok(fuse.address, "routes", "rollback", "web").err, "or rolled back")
+
     def add_for_grpc_clients(*words):
         return dctl_ok(fuse.address, "routes", "add", "books", "--host=books", "--service=books", *words).err
     check("every entry port" in add_for_grpc_clients()
           and "every entry port" not in add_for_grpc_clients("--group=inner"), "a service's name as the host")
+    with client(blueprint.nodes[0].address) as c:
+        initialize(c, "books")
+    wait_for("the instance", lambda: "no instance" not in add_for_grpc_clients())
+    check("draft-stream" not in add_for_grpc_clients("--http2"), "no alarm while an instance starts")
 
 
 if __name__ == "__main__":

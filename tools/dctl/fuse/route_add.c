@@ -71,6 +71,7 @@ static int add_one(struct dctl *d, route_message *route, bool more, struct dctl_
             CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
         req.expected_version = dctl_number(d, "expect", 0);
     }
+    const route_message *before = dctl_find_route(d, route->name);
     if (DCTL_WRITE(d, networking_add_route, &req, &res, &err) != 0) {
         chassis_error_wrap(&err, "route '%s'", name_of(route));
         return dctl_fail(d, &err);
@@ -80,6 +81,7 @@ static int add_one(struct dctl *d, route_message *route, bool more, struct dctl_
     if (res->code != CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK) {
         return DCTL_FAILED;
     }
+    dctl_warn_of_dropped_guards(d, before, route);
     if (dctl_route_has_guard(d, route)) {
         guarded->items[guarded->n++] = (struct dctl_awaited_route){res->name, res->version};
     }

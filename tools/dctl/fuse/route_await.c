@@ -46,6 +46,32 @@ bool dctl_route_has_guard(struct dctl *d, const route_message *route)
     return false;
 }
 
+const route_message *dctl_find_route(struct dctl *d, char *name)
+{
+    ROUTING(GetRouteRequest) req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
+    route_state *state;
+    req.name = name;
+    int rc = DCTL_CALL(d, routing_get_route, &briefly, &req, &state, &(struct chassis_error){0});
+    return rc == 0 ? state->route : NULL;
+}
+
+void dctl_warn_of_dropped_guards(struct dctl *d, const route_message *before,
+                                 const route_message *after)
+{
+    if (before == NULL || after == NULL) {
+        return;
+    }
+    for (const char *const *guard = dctl_route_guards; *guard != NULL; guard++) {
+        if (dctl_route_format_field(d, before, *guard)[0] != '\0' &&
+            dctl_route_format_field(d, after, *guard)[0] == '\0') {
+            dctl_printf(d->err,
+                        "dctl: route '%s': warning: this drops the guard %s; dctl routes rollback "
+                        "restores it\n",
+                        before->name, *guard);
+        }
+    }
+}
+
 const char *dctl_describe_missing_guard(struct dctl *d, const char *route, const char *place)
 {
     return DCTL_TEXT(d,

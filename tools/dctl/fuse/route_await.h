@@ -22,6 +22,12 @@ const char *dctl_route_format_field(struct dctl *d, const route_message *route, 
 /* Whether it is a way in from outside, and has a guard. */
 bool dctl_route_has_guard(struct dctl *d, const route_message *route);
 
+/* The stored route; NULL if there is none, or if it cannot be read. */
+const route_message *dctl_find_route(struct dctl *d, char *name);
+/* Names each guard that `before` has and `after` lacks. Either may be NULL. */
+void dctl_warn_of_dropped_guards(struct dctl *d, const route_message *before,
+                                 const route_message *after);
+
 /* A Fuse that has not confirmed the routes, or an Envoy that is connected to none. */
 struct dctl_fuse_gap {
     const char *place;   /* a Fuse's machine, or else its address; an Envoy's id */

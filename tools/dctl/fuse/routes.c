@@ -270,16 +270,19 @@ static int cmd_diff(struct dctl *d, int argc, char **argv, struct chassis_error 
     return DCTL_OK;
 }
 
-/* Confirms the guards of a version that a rollback has written. Returns an exit code. */
-static int confirm_restored_guards(struct dctl *d, struct dctl_awaited_route route)
+/* Confirms the guards of a version that a rollback has written over `before`. Returns an exit code. */
+static int confirm_restored_guards(struct dctl *d, const route_message *before,
+                                   struct dctl_awaited_route route)
 {
     Draft__Routing__V1__GetRouteRequest req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
     route_state *state;
     req.name = route.name;
     if (DCTL_READ(d, routing_get_route, &req, &state, &(struct chassis_error){0}) == 0 &&
-        state->version >= route.version && state->route != NULL &&
-        !dctl_route_has_guard(d, state->route)) {
-        return DCTL_OK;
+        state->version >= route.version && state->route != NULL) {
+        dctl_warn_of_dropped_guards(d, before, state->route);
+        if (!dctl_route_has_guard(d, state->route)) {
+            return DCTL_OK;
+        }
     }
     /* A route that cannot be read may have a guard too. */
     return dctl_confirm_guards(d, &(struct dctl_guarded_routes){&route, 1});
@@ -295,11 +298,9 @@ static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_er
             DRAFT__ROUTING__V1__ROLLBACK_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
         req.expected_version = dctl_number(d, "expect", 0);
     }
-    int rc = version_argument(d, argc, argv, 1, &req.to_version);
-    rc = rc != 0 ? rc : DCTL_WRITE(d, routing_rollback, &req, &res, err);
-    if (rc != 0) {
-        return rc;
-    }
+    CHASSIS_TRY(version_argument(d, argc, argv, 1, &req.to_version));
+    const route_message *before = dctl_find_route(d, argv[0]);
+    CHASSIS_TRY(DCTL_WRITE(d, routing_rollback, &req, &res, err));
     bool refused = dctl_print_problems(d, argv[0], res->problems, res->n_problems);
     if (d->format != DCTL_TABLE) {
         dctl_print_message(d, res);
@@ -307,7 +308,8 @@ static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_er
         dctl_printf(d->out, "%s  version %llu\n", argv[0], (unsigned long long)res->version);
     }
     return refused ? DCTL_FAILED
-                   : confirm_restored_guards(d, (struct dctl_awaited_route){argv[0], res->version});
+                   : confirm_restored_guards(d, before,
+                                             (struct dctl_awaited_route){argv[0], res->version});
 }
 
 /* clang-format off */
