@@ -52,7 +52,7 @@ FAILED = {
     "local_in_item": f"'rows[0].name{LOCAL}", "local_in_later_item": f"'rows[40].name{LOCAL}",
     "local_in_request": f"Mirror': field 'id{LOCAL}", "local_in_fanout": f"Mirror': field 'id{LOCAL}",
     "local_in_event": f"'id{LOCAL}", "local_in_loader": f"loader: field 'name{LOCAL}",
-    "too_many_literals_in_answer": f"]{LOCAL}",
+    "too_many_literals_in_answer": f"]{LOCAL}", "cxx_local_looks_empty": f"'id{LOCAL}",
     "local_as_statement": "its text points to a local", "local_in_query": "$1 points to a local",
     "local_list_in_query": "$1 points to a local",
     "invalid_text": "'id' is not valid UTF-8", "request_without_init": "__INIT",

@@ -84,4 +84,12 @@ SLIP(cxx_long_string)
     res->id = id.data();
     return 0;
 }
+
+SLIP(cxx_local_looks_empty) /* as any dead text does when a later call leaves a NUL there */
+{
+    volatile char text[32 << 10];
+    text[0] = '\0';
+    res->id = const_cast<char *>(text);
+    return 0;
+}
 }
