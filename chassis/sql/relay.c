@@ -6,11 +6,16 @@
  * A backlog is sent in passes. The first batch of a pass begins at the lowest number, and finds the
  * highest. The others continue behind their predecessor, and read a bounded range of numbers. So they
  * cost the same with any backlog, whatever plan the database chooses. A pass never goes beyond that
- * highest number: a later event may depend on one that has committed late, below the cursor. */
+ * highest number: a later event may depend on one that has committed late, below the cursor.
+ *
+ * Kafka drops no repeated event, and its readers may have no inbox. So there a key's last event must be
+ * its newest: later events of a key wait behind a refused one, and the lock outlasts an outage. */
 #include <inttypes.h>
 #include <sys/param.h>
 
 #include "broker/broker.h"
+#include "broker/kafka/settings.h"
+#include "sql/holds.h"
 #include "sql/internal.h"
 #include "sql/sent.h"
 
@@ -21,7 +26,7 @@ enum {
     RANGE_EVENTS = 4 * BATCH_EVENTS,          /* that are expected in the numbers of one read */
     DISTANCE_MAX = 1 << 20,
     RELOCK_MS = 1000,  /* in a pass, so that the lock's connection is never idle for long */
-    HOLD_MS = 5000,    /* of the lock, while the broker does not answer */
+    HOLD_MS = 5000,    /* of the lock, while Catalyst does not answer */
     FROZEN_MS = 10000, /* after which the server takes the lock from a process that stands still */
     MEASURE_MIN_MS = 900,
     MEASURE_MAX_MS = 30000,
@@ -33,8 +38,10 @@ enum {
 
 struct sent {
     struct sql_relay *relay;
-    int64_t n, stored_ms;
-    int status;
+    int64_t n, stored_ms, retry_ms;
+    uint64_t key; /* 0 = its order does not matter */
+    int status;   /* CHASSIS_BUSY: it waits behind another event */
+    bool is_sent;
 };
 
 struct sql_relay {
@@ -47,6 +54,9 @@ struct sql_relay {
     int64_t distance;     /* between the numbers of the last read, on average */
     struct sent batch[BATCH_EVENTS];
     size_t n_batch;
+    bool keeps_order; /* of each key */
+    struct sql_holds holds;
+    int64_t singly_until; /* the events up to this number are sent one by one */
     struct sql_sent kept;
     atomic_size_t unanswered;
     atomic_bool wanted;           /* the table may have events that are due */
@@ -62,6 +72,9 @@ struct sql_relay *sql_relay_new(struct sql_database *db)
     struct sql_relay *r = chassis_base_zalloc(sizeof *r);
     r->db = db;
     r->broker = db->c->brokers[0].broker;
+    r->keeps_order =
+        r->broker != NULL &&
+        kafka_is_url(chassis_runtime_broker_url(db->c, db->c->brokers[0].plugin->kind));
     chassis_buf_printf(&r->lock_name, "outbox of %s", db->c->name);
     r->events =
         chassis_gauge("chassis_sql_outbox_events", "Events that wait in the outbox.", &name, 1);
@@ -87,6 +100,7 @@ void sql_relay_free(struct sql_relay *r)
 {
     if (r != NULL) {
         unlock(r);
+        sql_holds_clear(&r->holds);
         chassis_buf_fini(&r->lock_name);
         free(r);
     }
@@ -115,7 +129,18 @@ static void on_answer(int status, const char *text, void *data)
     }
 }
 
-enum column { COLUMN_N, COLUMN_STORED_MS, COLUMN_EVENT, COLUMN_LAST };
+enum column { COLUMN_N, COLUMN_STORED_MS, COLUMN_RETRY_MS, COLUMN_EVENT, COLUMN_LAST };
+
+/* An event also waits if another process has postponed it. Its moment then becomes ours. */
+static bool must_wait(struct sql_relay *r, const struct sent *sent)
+{
+    int64_t now_ms = sql_now_ms();
+    bool is_postponed = sent->retry_ms > now_ms && sent->retry_ms <= now_ms + RETRY_MAX_MS;
+    if (is_postponed && r->holds.until_ms == 0) {
+        r->holds.until_ms = sent->retry_ms;
+    }
+    return is_postponed || sql_holds_block(&r->holds, sent->key, sent->n);
+}
 
 /* False: the broker's client is full, and the event is no part of the batch. */
 static bool publish(struct sql_relay *r, const struct chassis_sql_value *row,
@@ -124,9 +149,19 @@ static bool publish(struct sql_relay *r, const struct chassis_sql_value *row,
     struct sent *sent = &r->batch[r->n_batch];
     struct chassis_error err = {0};
     struct chassis_event event = {0};
-    *sent = (struct sent){r, row[COLUMN_N].i64, row[COLUMN_STORED_MS].i64, 0};
-    r->unanswered++;
+    *sent = (struct sent){.relay = r,
+                          .n = row[COLUMN_N].i64,
+                          .stored_ms = row[COLUMN_STORED_MS].i64,
+                          .retry_ms = row[COLUMN_RETRY_MS].i64};
     int rc = broker_decode_bytes(encoded, arena, &event, &err);
+    sent->key = rc == 0 && r->keeps_order ? sql_hash_key(&event) : 0;
+    if (r->keeps_order && must_wait(r, sent)) {
+        sent->status = CHASSIS_BUSY;
+        sql_holds_add(&r->holds, sent->key, sent->n);
+        r->n_batch++;
+        return true;
+    }
+    r->unanswered++;
     rc = rc == 0 ? chassis_publish(r->broker, &event, &broker_caller_resends, on_answer, sent, &err)
                  : rc;
     if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
@@ -134,7 +169,9 @@ static bool publish(struct sql_relay *r, const struct chassis_sql_value *row,
         return false;
     }
     r->n_batch++;
+    sent->is_sent = rc == 0;
     if (rc != 0) {
+        sql_holds_add(&r->holds, sent->key, sent->n);
         on_answer(rc, err.text, sent);
     }
     return true;
@@ -154,20 +191,25 @@ static void end_pass(struct sql_relay *r)
 static int read_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis_arena *arena,
                       struct chassis_sql_result *ret_rows, struct chassis_error *why)
 {
-#define COLUMNS "SELECT n, stored_ms, CASE WHEN length(event) <= $3 THEN event END"
-#define DUE     " FROM draft_outbox WHERE service = $1 AND retry_ms <= $2"
+#define COLUMNS "SELECT n, stored_ms, retry_ms, CASE WHEN length(event) <= $3 THEN event END"
+#define DUE                                                                                        \
+    " FROM draft_outbox WHERE service = $1 AND retry_ms <= $2 AND (retry_ms <> $5 OR n > $6)"
     const char *service = r->db->c->name;
+    /* To keep the order, a postponed row is read once, for its key. */
+    int64_t due_ms = r->keeps_order ? INT64_MAX : sql_now_ms();
+    int64_t known_ms = r->holds.until_ms != 0 ? r->holds.until_ms : -1, known = r->holds.last;
     if (is_in_pass(r)) {
         int64_t to = MIN(r->last, r->cursor + r->distance * RANGE_EVENTS);
         return sql_run(wait,
-                       CHASSIS_SQL(COLUMNS DUE " AND n > $5 AND n <= $6 ORDER BY n LIMIT $4",
-                                   service, sql_now_ms(), SMALL_BYTES, BATCH_EVENTS, r->cursor, to),
+                       CHASSIS_SQL(COLUMNS DUE " AND n > $7 AND n <= $8 ORDER BY n LIMIT $4",
+                                   service, due_ms, SMALL_BYTES, BATCH_EVENTS, known_ms, known,
+                                   r->cursor, to),
                        arena, ret_rows, why);
     }
     int rc = sql_run(wait,
                      CHASSIS_SQL(COLUMNS ", (SELECT max(n) FROM draft_outbox)" DUE
                                          " ORDER BY n LIMIT $4",
-                                 service, sql_now_ms(), SMALL_BYTES, BATCH_EVENTS),
+                                 service, due_ms, SMALL_BYTES, BATCH_EVENTS, known_ms, known),
                      arena, ret_rows, why);
     r->last = ret_rows->n_rows == BATCH_EVENTS ? ret_rows->cells[COLUMN_LAST].i64 : 0;
     return rc;
@@ -211,8 +253,40 @@ static int publish_rows(struct sql_relay *r, const struct chassis_sql_result *ro
         }
         bytes += encoded.len;
         r->cursor = row[COLUMN_N].i64;
+        if (r->cursor > r->singly_until) {
+            r->singly_until = 0;
+        } else if (r->batch[r->n_batch - 1].is_sent) {
+            break;
+        }
     }
     return 0;
+}
+
+/* Under a new lock. Forgets the holds if they are over, or if another process has changed their rows.
+ * A pass is finished first, or a long backlog of waiting rows would keep it from the others. */
+static int review_holds(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
+{
+    const struct sql_holds *holds = &r->holds;
+    int64_t left_ms = holds->until_ms - sql_now_ms();
+    bool holds_on = is_in_pass(r) || (left_ms > 0 && left_ms <= RETRY_MAX_MS);
+    int rc = 0;
+    if (holds_on && holds->n_rows != 0) {
+        struct chassis_sql_result rows = {0};
+        struct chassis_arena arena;
+        chassis_arena_init(&arena, NULL, 0, 0);
+        rc = sql_run(wait,
+                     CHASSIS_SQL("SELECT count(*) FROM draft_outbox WHERE service = $1 AND "
+                                 "retry_ms = $2 AND n <= $3",
+                                 r->db->c->name, holds->until_ms, holds->last),
+                     &arena, &rows, why);
+        holds_on = rc == 0 && rows.cells[0].i64 == holds->n_rows;
+        chassis_arena_fini(&arena);
+    }
+    if (!holds_on) {
+        sql_holds_clear(&r->holds);
+        r->cursor = r->last = 0;
+    }
+    return rc;
 }
 
 /* `ret_idle`: nothing was found that is due. */
@@ -228,6 +302,7 @@ static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle
             return rc == CHASSIS_BUSY ? 0 : rc;
         }
         r->locked_ns = chassis_os_monotonic_ns();
+        CHASSIS_TRY(r->keeps_order ? review_holds(r, wait, why) : 0);
     }
     r->sent_ns = chassis_os_monotonic_ns();
     chassis_arena_init(&arena, NULL, 0, 0);
@@ -284,19 +359,69 @@ static void write_deletion(const struct sql_relay *r, struct chassis_buf *script
     chassis_buf_fini(&rows);
 }
 
-/* The longer a refused event has waited, the rarer its attempts. Later events pass it. */
-static void write_postponements(const struct sql_relay *r, struct chassis_buf *script)
+/* The longer a refused event has waited, the rarer its attempts. */
+static int64_t choose_retry_ms(const struct sent *s)
 {
     int64_t now_ms = sql_now_ms();
+    return now_ms + MIN(MAX(now_ms - s->stored_ms, RETRY_MIN_MS), RETRY_MAX_MS);
+}
+
+static void write_postponements(const struct sql_relay *r, struct chassis_buf *script)
+{
     for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
-        int64_t age_ms = now_ms - s->stored_ms;
-        age_ms = age_ms < RETRY_MIN_MS   ? RETRY_MIN_MS
-                 : age_ms > RETRY_MAX_MS ? RETRY_MAX_MS
-                                         : age_ms;
-        if (s->status != 0) {
+        int64_t retry_ms = r->keeps_order ? r->holds.until_ms : choose_retry_ms(s);
+        if (s->status != 0 && s->retry_ms != retry_ms) {
             chassis_buf_printf(
                 script, "UPDATE draft_outbox SET retry_ms = %" PRId64 " WHERE n = %" PRId64 ";",
-                now_ms + age_ms, s->n);
+                retry_ms, s->n);
+        }
+    }
+}
+
+/* Holds the keys of refused events. An event that Kafka has taken behind one of those stays too, so
+ * that it is sent again after it. */
+static void hold_refused(struct sql_relay *r)
+{
+    for (struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
+        if (s->status == 0 && sql_holds_block(&r->holds, s->key, s->n)) {
+            s->status = CHASSIS_BUSY;
+        }
+        if (s->status != 0) {
+            sql_holds_add(&r->holds, s->key, s->n);
+            r->holds.until_ms = r->holds.until_ms != 0 ? r->holds.until_ms : choose_retry_ms(s);
+        }
+    }
+}
+
+/* Kafka refuses all records of a request for one bad one. If several were refused so, it returns the
+ * number of the last, else 0. */
+static int64_t find_last_suspect(const struct sql_relay *r)
+{
+    int64_t last = 0, n = 0;
+    for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
+        if (s->is_sent &&
+            (s->status == CHASSIS_INVALID_ARGUMENT || s->status == CHASSIS_TOO_LARGE)) {
+            last = s->n;
+            n++;
+        }
+    }
+    return n > 1 ? last : 0;
+}
+
+/* After the outcome is stored. Suspects are not postponed, but sent again one by one. */
+static void note_held_rows(struct sql_relay *r)
+{
+    int64_t suspect = find_last_suspect(r);
+    if (suspect != 0) {
+        r->singly_until = suspect;
+        r->cursor = r->last = 0;
+        sql_holds_clear(&r->holds);
+        return;
+    }
+    for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
+        if (s->status != 0) {
+            r->holds.n_rows++;
+            r->holds.last = MAX(r->holds.last, s->n);
         }
     }
 }
@@ -312,7 +437,9 @@ static int store_outcome(const struct sql_relay *r, struct sql_slot *slot, struc
                                     : relaxed ? "PRAGMA synchronous = NORMAL; BEGIN;"
                                               : "BEGIN;");
     write_deletion(r, &script);
-    write_postponements(r, &script);
+    if (!r->keeps_order || find_last_suspect(r) == 0) {
+        write_postponements(r, &script);
+    }
     chassis_buf_append_str(&script, relaxed ? "COMMIT; PRAGMA synchronous = FULL" : "COMMIT");
     int rc = sql_script(slot, (const char *)script.data, wait, NULL, why);
     chassis_buf_fini(&script);
@@ -326,10 +453,16 @@ static int store_outcome(const struct sql_relay *r, struct sql_slot *slot, struc
 static int settle_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
 {
     struct sql_slot *slot = NULL;
+    if (r->keeps_order) {
+        hold_refused(r);
+    }
     int rc = sql_take(r->db->writers, wait, &slot, why);
     if (rc == 0) {
         rc = store_outcome(r, slot, wait, why);
         sql_give(slot);
+    }
+    if (rc == 0 && r->keeps_order) {
+        note_held_rows(r);
     }
     r->n_batch = rc == 0 ? 0 : r->n_batch;
     if (!is_in_pass(r) ||
@@ -381,14 +514,32 @@ static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error
     return rc;
 }
 
+/* While a batch is unanswered. Kafka's client cannot take it back, so whatever another process sent
+ * would come before it. */
+static void tend_lock(struct sql_relay *r, struct sql_wait *wait)
+{
+    struct chassis_error why = {0};
+    uint64_t waited_ms = (chassis_os_monotonic_ns() - r->sent_ns) / CHASSIS_NS_PER_MS;
+    if (!r->keeps_order) {
+        if (waited_ms > HOLD_MS) {
+            end_pass(r); /* another process may reach the broker */
+        }
+    } else if (r->lock != NULL && r->db->engine->remote && waited_ms > RELOCK_MS &&
+               sql_script(r->lock, "SELECT 1", wait, NULL, &why) != 0) {
+        chassis_log_warn(r->db->log,
+                         "the outbox has lost its lock while Kafka does not answer: some events "
+                         "may arrive again, after later ones",
+                         chassis_f_str("database", r->db->name), chassis_f_err(&why));
+        end_pass(r);
+    }
+}
+
 static int step(struct sql_relay *r, enum sql_relay_state *ret_state, struct chassis_error *why)
 {
     struct sql_wait wait = sql_wait_for(r->db, r->db->settings.timeout_ms, sql_keeper_stopped);
     if (r->unanswered != 0) {
         *ret_state = SQL_RELAY_PUBLISHING;
-        if (chassis_os_monotonic_ns() - r->sent_ns > HOLD_MS * CHASSIS_NS_PER_MS) {
-            end_pass(r); /* another process may reach the broker */
-        }
+        tend_lock(r, &wait);
         return measure_is_due(r) ? look(r, &wait, why) : 0;
     }
     int rc = r->n_batch != 0 ? settle_batch(r, &wait, why) : 0;

@@ -8,7 +8,8 @@
  * SQL           those events go through the outbox, and through the inbox into the table `applied`
  *
  * Other events are logged. One whose data begins with "poison" fails, and one with "hold FILE" waits
- * for that file. POST /publish?type=…&subject=…&stream=…&NAME=… publishes its body. */
+ * for that file. POST /publish?type=…&subject=…&stream=…&NAME=… publishes its body.
+ * With `outbox` in the query, it stores the event there. */
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
@@ -176,13 +177,15 @@ static void publish_body(struct chassis_call *call, const struct chassis_http_re
             event.content_type = value;
         } else if (strcmp(name, "stream") == 0) {
             options.stream = (const char *)value.data;
-        } else {
+        } else if (strcmp(name, "outbox") != 0) {
             attributes[event.n_attributes++] =
                 (struct chassis_event_attribute){chassis_view_str(name), value};
         }
     }
-    int rc =
-        chassis_publish_wait(chassis_broker(service, "catalyst"), &event, &options, 90000, &err);
+    int rc = chassis_http_query(call, "outbox") != NULL
+                 ? chassis_sql_transaction(db, store, &event, &err)
+                 : chassis_publish_wait(chassis_broker(service, "catalyst"), &event, &options,
+                                        90000, &err);
     chassis_http_answer(call, rc == 0 ? 200 : 400, "text/plain", chassis_view_str(err.text));
 }
 

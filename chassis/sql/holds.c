@@ -1,0 +1,66 @@
+#include "sql/holds.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/assert.h"
+#include "base/prng.h"
+#include "base/siphash.h"
+
+struct hold {
+    struct chassis_table_link link;
+    uint64_t key;
+    int64_t first;
+};
+
+static uint8_t hash_secret[16];
+
+static void choose_secret(void)
+{
+    chassis_base_random_bytes(hash_secret, sizeof hash_secret);
+}
+
+uint64_t sql_hash_key(const struct chassis_event *event)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, choose_secret);
+    struct chassis_view key = chassis_event_attribute(event, "partitionkey");
+    key = key.len != 0 ? key : event->subject;
+    uint64_t hash[2];
+    chassis_siphash(hash_secret, &key, 1, hash);
+    return key.len != 0 ? hash[0] | UINT64_C(1) << 63 : 0;
+}
+
+static struct hold *find_hold(const struct sql_holds *holds, uint64_t key)
+{
+    struct hold *hold = chassis_table_chain(&holds->keys, (uint32_t)key);
+    while (hold != NULL && hold->key != key) {
+        hold = hold->link.next;
+    }
+    return hold;
+}
+
+void sql_holds_add(struct sql_holds *holds, uint64_t key, int64_t n)
+{
+    struct hold *hold = find_hold(holds, key);
+    if (hold != NULL) {
+        hold->first = MIN(hold->first, n);
+    } else if (key != 0) {
+        hold = chassis_base_alloc(sizeof *hold);
+        *hold = (struct hold){.key = key, .first = n};
+        chassis_table_add(&holds->keys, &hold->link, (uint32_t)key);
+    }
+}
+
+bool sql_holds_block(const struct sql_holds *holds, uint64_t key, int64_t n)
+{
+    const struct hold *hold = find_hold(holds, key);
+    return hold != NULL && hold->first < n;
+}
+
+void sql_holds_clear(struct sql_holds *holds)
+{
+    chassis_table_fini(&holds->keys, free);
+    *holds = (struct sql_holds){0};
+}
