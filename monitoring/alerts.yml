@@ -122,6 +122,27 @@ groups:
         annotations:
           summary: "{{ $labels.service }} fails on most events {{ $labels.subscription }}."
           description: "dctl status has the last error."
+      - alert: DraftSubscriptionLostEvents
+        expr: sum without (instance) (increase(chassis_broker_gaps_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} has lost or skipped events."
+          description: "Its log names the subscription and the cause."
+      - alert: DraftSubscriptionDeadLetters
+        expr: sum without (instance) (increase(chassis_broker_dead_letters_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} has new dead letters in Kafka."
+          description: "Its log and the topic of dead letters have the reasons."
+      - alert: DraftSubscriptionBehind
+        expr: >-
+          sum without (instance, topic, group) (min_over_time(chassis_broker_lag_events[5m]))
+          > sum without (instance) (increase(chassis_broker_received_total[5m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} needs more than 5 minutes for the {{ $value }} events that wait in Kafka."
+          description: "Raise the subscription's parallel, or add instances."
       - alert: DraftHandlerHanging
         expr: sum without (instance) (chassis_handler_hanging{service!~"blueprint|catalyst|fuse|draco|drasi|console"}) > 0
         for: 1m

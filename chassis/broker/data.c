@@ -52,7 +52,13 @@ int chassis_event_get(const struct chassis_event *event, void *message, struct c
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "the message for an event's data lacks its …__INIT");
     }
-    if (content.len == 0 || has_format(content, "json")) {
+    bool is_json = content.len == 0 || has_format(content, "json");
+    if (is_json && (event->data.len == 0 || event->data.data[0] == 0)) {
+        rc = chassis_error_set(
+            err, CHASSIS_MALFORMED, "%s: handle such events by chassis_with_consumer",
+            event->data.len == 0 ? "it has no data, as a tombstone in Kafka"
+                                 : "it begins with a zero byte, as in Confluent's framing");
+    } else if (is_json) {
         rc = chassis_from_json(type, event->data, CHASSIS_JSON_IGNORE_UNKNOWN, arena, &read, err);
     } else if (has_format(content, "protobuf") || has_format(content, "proto")) {
         rc = chassis_decode(type, event->data, arena, &read, err);

@@ -9,6 +9,11 @@
 #include "os/os.h"
 
 enum { BATCH = 64, REREAD_MS = 3000, SEEK_MS = 1000 };
+enum {
+    WAKE_RECORDS = 1000,
+    WAKE_BYTES = 1 << 19,
+    WAKE_MS = 1
+}; /* less cannot have filled a queue */
 
 void kafka_fetcher_wake(rd_kafka_t *rk, void *group)
 {
@@ -75,9 +80,10 @@ static void resume_source(struct kafka_fetcher *f, struct kafka_source *source)
 static void report_gap(const struct kafka_fetcher *f, const struct kafka_source *source,
                        const char *message)
 {
-    const struct kafka_group *g = f->group;
+    struct kafka_group *g = f->group;
     const struct kafka_host *host = g->context->host;
     host->counter_add(host->gaps, 1);
+    kafka_group_note_gap(g);
     kafka_log(host, WARN, message, chassis_f_str("topic", g->topic),
               chassis_f_str("group", g->name), chassis_f_i64("partition", source->partition),
               chassis_f_i64("offset", get_next(f, source)));
@@ -186,7 +192,8 @@ static struct kafka_item *read_record(struct kafka_fetcher *f, const rd_kafka_me
                                   .timestamp_ms = rd_kafka_message_timestamp(message, NULL),
                                   .key = chassis_view(message->key, message->key_len),
                                   .value = chassis_view(message->payload, message->len),
-                                  .n_headers = read_headers(f, message)};
+                                  .n_headers = read_headers(f, message),
+                                  .plain_type = f->group->plain_type};
     struct chassis_error why;
     why.code = 0;
     record.headers = f->headers;
@@ -225,6 +232,24 @@ static void note_failure(struct kafka_fetcher *f, struct kafka_source *source,
     }
 }
 
+/* Before version 2.2 the library sleeps for a second once a queue is full, even if that is emptied at
+ * once. Any request to the partition's leader wakes its thread. The answer is not awaited. */
+static void wake_fetching(struct kafka_fetcher *f, struct kafka_source *source)
+{
+    int64_t first = 0, end = 0;
+    if (source->n_taken < WAKE_RECORDS && source->taken_bytes < WAKE_BYTES) {
+        return;
+    }
+    source->n_taken = source->taken_bytes = 0;
+    (void)rd_kafka_get_watermark_offsets(f->rk, f->group->topic, source->partition, &first, &end);
+    if (rd_kafka_version() < 0x02020000 && get_next(f, source) + BATCH < end) {
+        rd_kafka_topic_partition_list_t *list = list_source(f, source);
+        list->elems[0].offset = RD_KAFKA_OFFSET_END;
+        (void)rd_kafka_offsets_for_times(f->rk, list, WAKE_MS);
+        rd_kafka_topic_partition_list_destroy(list);
+    }
+}
+
 /* Reads up to `room` records. Returns their number. `end` gets the partition's end, if the batch
  * stops there. */
 static size_t read_batch(struct kafka_fetcher *f, struct kafka_source *source, size_t room,
@@ -247,8 +272,13 @@ static size_t read_batch(struct kafka_fetcher *f, struct kafka_source *source, s
         }
         if (message->err == 0) {
             items[n++] = read_record(f, message);
+            source->n_taken++;
+            source->taken_bytes += message->len;
         }
         rd_kafka_message_destroy(message);
+    }
+    if (n < room && source->resume_ns == 0) {
+        wake_fetching(f, source);
     }
     return n;
 }

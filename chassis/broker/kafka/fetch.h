@@ -14,10 +14,11 @@
 struct kafka_source {
     int32_t partition;
     rd_kafka_queue_t *queue;
-    int64_t committed;  /* the offset of the last commit that was sent; -1 = none */
-    bool has_more;      /* the last batch has ended before the queue did */
-    uint64_t resume_ns; /* not 0: the partition is paused, and its queue is not read */
-    bool is_damaged;    /* at its next offset */
+    int64_t committed;           /* the offset of the last commit that was sent; -1 = none */
+    bool has_more;               /* the last batch has ended before the queue did */
+    uint64_t resume_ns;          /* not 0: the partition is paused, and its queue is not read */
+    bool is_damaged;             /* at its next offset */
+    size_t n_taken, taken_bytes; /* since the library's thread was last woken */
     struct kafka_probe probe;
     char problem[200];
 };

@@ -16,6 +16,7 @@
 
 enum { PARALLEL_MAX = 64, IN_FLIGHT = 64, IN_FLIGHT_MAX = 1024 };
 enum { TURN_MS = 1, SLOW_CLOSE_MS = 2000, BURY_WAIT_MS = 2000, DEAD_ATTRIBUTES = 8 };
+enum { OLD_S = 300, BEHIND_S = 60 };
 enum { UNBURIED_MS = 5000 }; /* a letter that is too large needs a second attempt */
 
 struct kafka_group *kafka_group_new(const struct kafka_context *context, const char *topic,
@@ -29,6 +30,10 @@ struct kafka_group *kafka_group_new(const struct kafka_context *context, const c
     g->context = context;
     g->topic = chassis_base_strdup(topic);
     g->name = name != NULL ? chassis_base_strdup(name) : NULL;
+    struct chassis_view type = kafka_find_plain_type(&context->settings, topic);
+    if (type.len != 0) {
+        g->plain_type = memcpy(chassis_base_zalloc(type.len + 1), type.data, type.len);
+    }
     g->wake_fd = fd;
     g->references = 1;
     g->since_ms = chassis_wall_ns(chassis_clock_posix()) / (int64_t)CHASSIS_NS_PER_MS;
@@ -54,6 +59,7 @@ void kafka_group_unref(struct kafka_group *g)
     close(g->wake_fd);
     free(g->topic);
     free(g->name);
+    free(g->plain_type);
     free(g);
 }
 
@@ -138,6 +144,22 @@ static void run_worker(struct chassis_task *task)
     pthread_mutex_unlock(&g->mutex);
 }
 
+/* A filter means to skip only events whose type it can know, and only those that no other program in
+ * the group may want. */
+static void skip_item(struct kafka_group *g, struct kafka_item *item)
+{
+    const struct kafka_host *host = g->context->host;
+    bool is_untyped = kafka_event_is_plain(&item->event) &&
+                      (g->plain_type == NULL || !chassis_view_is(item->event.type, g->plain_type));
+    if (is_untyped || g->has_foreign_member) {
+        host->counter_add(host->gaps, 1);
+        g->must_log_losses |=
+            kafka_losses_add(&g->losses, is_untyped ? KAFKA_LOSS_PLAIN : KAFKA_LOSS_FOREIGN,
+                             chassis_os_monotonic_ns());
+    }
+    kafka_window_skip(&g->window, item);
+}
+
 void kafka_group_dispatch(struct kafka_group *g, struct kafka_item *const *items, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
@@ -152,7 +174,7 @@ void kafka_group_dispatch(struct kafka_group *g, struct kafka_item *const *items
         if (queue != NULL || kafka_filters_match(&g->wanted, &items[i]->event) != NULL) {
             kafka_window_add(&g->window, items[i], queue);
         } else {
-            kafka_window_skip(&g->window, items[i]);
+            skip_item(g, items[i]);
         }
     }
     wake_workers(g);
@@ -198,6 +220,9 @@ static void on_buried(int status, const char *text, void *data)
                   chassis_f_i64("offset", item->offset), chassis_f_str("text", text));
     }
     pthread_mutex_lock(&g->mutex);
+    if (status == 0) {
+        (void)kafka_losses_add(&g->losses, KAFKA_LOSS_DEAD_LETTER, chassis_os_monotonic_ns());
+    }
     item->too_large = item->too_large || shortens;
     if (is_news) {
         item->refusal = chassis_arena_strdup(&item->arena, text);
@@ -318,7 +343,10 @@ struct kafka_subscription *kafka_group_subscribe(struct kafka_group *g, const ch
         s->queue.reject_invalid = false;
     }
     unsigned in_flight = MIN(o->in_flight != 0 ? o->in_flight : IN_FLIGHT, IN_FLIGHT_MAX);
+    const char *other = kafka_find_other_topic(&g->context->settings, g->topic,
+                                               kafka_types_parse(chassis_view_str(type)));
     pthread_mutex_lock(&g->mutex);
+    g->other_topic = other != NULL ? other : g->other_topic;
     chassis_list_append(&g->subscriptions, &s->link);
     g->in_flight = MAX(g->in_flight, in_flight);
     g->since_ms = o->earliest ? 0 : g->since_ms;
@@ -365,6 +393,85 @@ bool kafka_group_unsubscribe(struct kafka_subscription *s)
 }
 
 /* --- health --- */
+
+void kafka_group_note_gap(struct kafka_group *g)
+{
+    pthread_mutex_lock(&g->mutex);
+    (void)kafka_losses_add(&g->losses, KAFKA_LOSS_GAP, chassis_os_monotonic_ns());
+    pthread_mutex_unlock(&g->mutex);
+}
+
+/* Whether the first unfinished event of a partition is old, by its timestamp. */
+static bool has_old_event(const struct kafka_window *w)
+{
+    int64_t old_ns = chassis_wall_ns(chassis_clock_posix()) - OLD_S * (int64_t)CHASSIS_NS_PER_S;
+    for (size_t i = 0; i < w->n_partitions; i++) {
+        const struct kafka_partition *p = w->partitions[i];
+        if (p != NULL && p->n_items != 0) {
+            int64_t stored_ns = (int64_t)chassis_list_entry(p->items.next, struct kafka_item, link)
+                                    ->event.stored_ns;
+            if (stored_ns != 0 && stored_ns < old_ns) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+void kafka_group_review(struct kafka_group *g, uint64_t now_ns)
+{
+    pthread_mutex_lock(&g->mutex);
+    struct kafka_losses losses = g->losses;
+    bool must_log = g->must_log_losses;
+    g->must_log_losses = false;
+    g->behind_ns = !has_old_event(&g->window) ? 0 : g->behind_ns != 0 ? g->behind_ns : now_ns;
+    pthread_mutex_unlock(&g->mutex); /* a log sink may publish */
+    for (enum kafka_loss kind = KAFKA_LOSS_PLAIN; must_log && kind <= KAFKA_LOSS_FOREIGN; kind++) {
+        struct chassis_buf text = {0};
+        kafka_losses_describe(&losses, kind, g->topic, g->name, now_ns, &text);
+        if (text.len != 0) {
+            kafka_log(g->context->host, WARN, "records are skipped",
+                      chassis_f_u64("records", losses.of[kind].n),
+                      chassis_f_str("text", (const char *)text.data));
+        }
+        chassis_buf_fini(&text);
+    }
+}
+
+static void explain_losses(struct kafka_group *g, struct chassis_buf *why)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    for (enum kafka_loss kind = 0; kind < KAFKA_LOSS_KINDS; kind++) {
+        struct chassis_buf text = {0};
+        kafka_losses_describe(&g->losses, kind, g->topic, g->name, now_ns, &text);
+        if (text.len != 0) {
+            kafka_add_problem(why, "%s", (const char *)text.data);
+        }
+        chassis_buf_fini(&text);
+    }
+    if (g->behind_ns != 0 && now_ns > g->behind_ns + BEHIND_S * CHASSIS_NS_PER_S) {
+        kafka_add_problem(why,
+                          "a subscription to '%s' is more than 5 minutes behind: raise its "
+                          "parallel, or add instances",
+                          g->topic);
+    }
+}
+
+/* Another program may write the topic, so it counts only while that has never had a record. */
+static void explain_other_topic(struct kafka_group *g, const char *other, struct chassis_buf *why)
+{
+    int32_t n = kafka_monitor_count_partitions(g->monitor, g->topic);
+    bool is_empty = n != 0;
+    for (int32_t i = 0; i < n; i++) {
+        is_empty = is_empty && kafka_monitor_get_end(g->monitor, g->topic, i) == 0;
+    }
+    if (is_empty) {
+        kafka_add_problem(why,
+                          "a subscription reads the empty topic '%s', but " KAFKA_KEY
+                          "topics sends its types to '%s': remove its stream, or change the table",
+                          g->topic, other);
+    }
+}
 
 static void explain_foreign(struct kafka_group *g, struct chassis_buf *why)
 {
@@ -418,5 +525,10 @@ void kafka_group_explain(struct kafka_group *g, struct chassis_buf *why)
     }
     explain_unburied(g, why);
     explain_foreign(g, why);
+    explain_losses(g, why);
+    const char *other = g->other_topic;
     pthread_mutex_unlock(&g->mutex);
+    if (other != NULL) {
+        explain_other_topic(g, other, why);
+    }
 }

@@ -9,6 +9,7 @@
 #define CHASSIS_BROKER_KAFKA_GROUP_H
 
 #include "broker/kafka/filters.h"
+#include "broker/kafka/losses.h"
 #include "broker/kafka/producer.h"
 #include "broker/kafka/window.h"
 
@@ -38,6 +39,7 @@ struct kafka_group {
     struct kafka_monitor *monitor;
     struct kafka_producer *producer;
     char *topic, *name; /* `name` is NULL without a group */
+    char *plain_type;   /* for records that are no CloudEvents, or NULL */
     int wake_fd;        /* an eventfd on which the member's thread waits */
     atomic_uint references;
 
@@ -53,6 +55,11 @@ struct kafka_group {
     bool is_full;                /* records wait for room in the window */
     unsigned refill_below;       /* items in the window */
     struct chassis_buf problems; /* of the member */
+    struct kafka_losses losses;
+    bool must_log_losses;
+    bool has_foreign_member; /* one that is no chassis reads the topic */
+    const char *other_topic; /* the table sends the types of a subscription there, or NULL */
+    uint64_t behind_ns;      /* since when its oldest unfinished event is old; 0 = it is not */
 };
 
 /* NULL if there is no descriptor left. */
@@ -72,6 +79,10 @@ bool kafka_group_unsubscribe(struct kafka_subscription *s);
 
 /* For the member. The caller of `dispatch` holds the mutex. */
 void kafka_group_dispatch(struct kafka_group *g, struct kafka_item *const *items, size_t n);
+/* Notes that Kafka no longer has some records. The caller does not hold the mutex. */
+void kafka_group_note_gap(struct kafka_group *g);
+/* Logs what `dispatch` has skipped, and notes whether the group is behind. */
+void kafka_group_review(struct kafka_group *g, uint64_t now_ns);
 /* Starts the retries and dead letters that are due. Returns when the next one is. */
 uint64_t kafka_group_advance(struct kafka_group *g, uint64_t now_ns);
 /* Starts no more handlers, and waits up to `wait_ms` for the running ones. Returns how many remain. */

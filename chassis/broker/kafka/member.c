@@ -186,6 +186,13 @@ static int prepare_offer(struct member *m, struct chassis_error *err)
         kafka_filters_fini(&start.wanted);
         return rc;
     }
+    if (start.n_passed != 0) {
+        kafka_log(g->context->host, WARN,
+                  "the group is new, or Kafka has forgotten it, so it skips the records that "
+                  "exist: to read them, subscribe with earliest and reset its offsets",
+                  chassis_f_str("topic", g->topic), chassis_f_str("group", g->name),
+                  chassis_f_i64("records", start.n_passed));
+    }
     char word[40];
     snprintf(word, sizeof word, "%" PRId64 "/%" PRId32, start.beginning.since_ms,
              start.beginning.n_partitions);
@@ -194,6 +201,7 @@ static int prepare_offer(struct member *m, struct chassis_error *err)
     pthread_mutex_lock(&g->mutex);
     kafka_filters_fini(&g->wanted);
     g->wanted = start.wanted;
+    g->has_foreign_member = start.has_foreign_member;
     pthread_mutex_unlock(&g->mutex);
     return 0;
 }
@@ -315,6 +323,7 @@ static void run_tick(struct member *m, uint64_t now_ns)
     kafka_client_renew_login(m->client);
     kafka_client_renew_login(m->prober);
     set_gauges(m, kafka_fetcher_count_lag(&m->fetcher), (int64_t)m->fetcher.n_sources);
+    kafka_group_review(m->group, now_ns);
     report_problems(m, now_ns);
     m->tick_ns = now_ns + TICK_MS * CHASSIS_NS_PER_MS;
 }
@@ -404,7 +413,12 @@ static void close_prober(struct member *m)
 
 static bool excuses_reset(void *member, const char *text)
 {
-    return kafka_fetcher_names_damaged(&((struct member *)member)->fetcher, text);
+    struct member *m = member;
+    bool is_excused = kafka_fetcher_names_damaged(&m->fetcher, text);
+    if (!is_excused) {
+        kafka_group_note_gap(m->group);
+    }
+    return is_excused;
 }
 
 static void join_group(struct member *m)

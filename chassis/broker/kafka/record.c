@@ -322,6 +322,54 @@ static int read_structured(struct reader *r, struct chassis_view text, struct ch
     return check_required(r, err);
 }
 
+/* Adds an attribute with the letters and digits of `name`, so that the event can be published again.
+ * Bytes that are no text come in base64, under a name that ends so. A later header wins, as in Java. */
+static void add_part(struct reader *r, const char *prefix, struct chassis_view name,
+                     struct chassis_view value)
+{
+    struct chassis_buf own = {0}, encoded = {0};
+    chassis_buf_append_str(&own, prefix);
+    for (size_t i = 0; i < name.len && own.len < NAME_LEN_MAX - strlen("base64"); i++) {
+        uint8_t lower = name.data[i] | 0x20;
+        if ((lower >= 'a' && lower <= 'z') || (name.data[i] >= '0' && name.data[i] <= '9')) {
+            chassis_buf_append_byte(&own, lower);
+        }
+    }
+    if (!chassis_utf8_valid(value)) {
+        chassis_buf_append_str(&own, "base64");
+        base64_encode(value, BASE64_PADDED, &encoded);
+        value = chassis_buf_view(&encoded);
+    }
+    if (r->event->n_attributes < READ_ATTRIBUTES_MAX &&
+        find_attribute(r->event, (const char *)own.data).len == 0) {
+        append_attribute(r, chassis_buf_view(&own), value);
+    }
+    chassis_buf_fini(&own);
+    chassis_buf_fini(&encoded);
+}
+
+static void add_other_parts(struct reader *r, const struct kafka_record *record, bool plain)
+{
+    if (record->key.len != 0 && !chassis_view_eq(record->key, kafka_event_key(r->event))) {
+        add_part(r, "recordkey", chassis_view(NULL, 0), record->key);
+    }
+    for (size_t i = record->n_headers; i-- > 0 && r->event->n_attributes < READ_ATTRIBUTES_MAX;) {
+        struct chassis_view name = record->headers[i].name;
+        bool is_read = (!plain && name.len > 3 && memcmp(name.data, "ce_", 3) == 0) ||
+                       IS(name, "content-type") || is_trace(name);
+        if (!is_read && record->headers[i].value.len != 0) {
+            add_part(r, "header", name, record->headers[i].value);
+        }
+    }
+}
+
+static const char plain_source[] = "/kafka";
+
+bool kafka_event_is_plain(const struct chassis_event *event)
+{
+    return event->source.data == (const uint8_t *)plain_source;
+}
+
 /* The id has the timestamp, because a topic that is created again reuses its offsets. */
 static void read_plain(struct reader *r, const struct kafka_record *record,
                        struct chassis_view content_type)
@@ -330,8 +378,10 @@ static void read_plain(struct reader *r, const struct kafka_record *record,
     e->id = chassis_view_str(chassis_arena_printf(r->arena, "%s:%" PRId32 ":%" PRId64 ":%" PRId64,
                                                   record->topic, record->partition, record->offset,
                                                   record->timestamp_ms));
-    e->source = chassis_view_str("/kafka");
-    e->type = chassis_arena_copy(r->arena, chassis_view_str(record->topic));
+    e->source = chassis_view_str(plain_source);
+    e->type = chassis_arena_copy(
+        r->arena,
+        chassis_view_str(record->plain_type != NULL ? record->plain_type : record->topic));
     e->data = chassis_arena_copy(r->arena, record->value);
     (void)set_attribute(r, chassis_view_str("subject"), record->key, NULL); /* if it is text */
     (void)set_attribute(r, chassis_view_str("datacontenttype"), content_type, NULL);
@@ -359,9 +409,12 @@ int kafka_record_read(const struct kafka_record *record, struct chassis_arena *a
     }
     bool plain = rc != 0 || !r.has_version;
     if (plain) {
+        struct kafka_record untyped =
+            *record; /* an invalid CloudEvent is not what the table means */
+        untyped.plain_type = NULL;
         r = (struct reader){.arena = arena, .event = event};
         *event = (struct chassis_event){0};
-        read_plain(&r, record, content_type);
+        read_plain(&r, rc != 0 ? &untyped : record, content_type);
     }
     bool traced = find_attribute(event, "traceparent").len != 0;
     for (size_t i = 0; !traced && i < record->n_headers; i++) {
@@ -369,6 +422,7 @@ int kafka_record_read(const struct kafka_record *record, struct chassis_arena *a
             (void)set_attribute(&r, record->headers[i].name, record->headers[i].value, NULL);
         }
     }
+    add_other_parts(&r, record, plain);
     int64_t ms = record->timestamp_ms;
     event->stored_ns = ms > 0 && ms < INT64_MAX / 1000000 ? (uint64_t)ms * CHASSIS_NS_PER_MS : 0;
     event->time_ns = plain ? (int64_t)event->stored_ns : event->time_ns;

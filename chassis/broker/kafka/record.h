@@ -16,6 +16,7 @@ struct kafka_record {
     struct chassis_view key, value;
     const struct chassis_event_attribute *headers;
     size_t n_headers;
+    const char *plain_type; /* for a record that is no CloudEvent; NULL = the topic's name */
 };
 
 /* The attribute `partitionkey`, or else the subject. */
@@ -32,8 +33,11 @@ void kafka_record_write(const struct chassis_event *event,
                                     struct chassis_view value),
                         void *data);
 
+/* Whether kafka_record_read has made the event of a record that is no CloudEvent. */
+bool kafka_event_is_plain(const struct chassis_event *event);
 /* Reads the binary mode, the structured mode in JSON, or a record that is no CloudEvent. The event
- * lies in the arena, and a NUL follows each of its texts.
+ * lies in the arena, and a NUL follows each of its texts. Other headers become attributes, and so does
+ * a key that the event does not show.
  * CHASSIS_MALFORMED: the record is an invalid CloudEvent. It is then read as one that is none. */
 int kafka_record_read(const struct kafka_record *record, struct chassis_arena *arena,
                       struct chassis_event *event, struct chassis_error *err);

@@ -8,6 +8,7 @@
 
 #define PLAIN      "kafka://"
 #define SECURE     "kafka+tls://"
+#define PLAIN_RULE "plain:"
 #define NAME_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 #define TOPIC_RULE "the name of a topic has up to 249 letters, digits and '._-'"
 
@@ -108,8 +109,14 @@ const char *kafka_rule_topic(const char *rule)
     return strrchr(rule, '=') + 1;
 }
 
+static bool is_plain_rule(const char *rule)
+{
+    return strncmp(rule, PLAIN_RULE, strlen(PLAIN_RULE)) == 0;
+}
+
 static struct kafka_types rule_types(const char *rule)
 {
+    rule += is_plain_rule(rule) ? strlen(PLAIN_RULE) : 0;
     return kafka_types_parse(chassis_view(rule, (size_t)(strrchr(rule, '=') - rule)));
 }
 
@@ -124,6 +131,8 @@ static bool check_rule(const char *rule, struct chassis_buf *problems)
     const char *equals = strrchr(rule, '='), *why = NULL;
     if (equals == NULL || equals == rule || strchr(rule, '=') != equals) {
         why = "write TYPE=TOPIC, such as order.*=orders";
+    } else if (is_plain_rule(rule) && (is_fallback(rule) || rule + strcspn(rule, "*> ") < equals)) {
+        why = "write one type, such as " PLAIN_RULE "order.placed=orders";
     } else if (strcspn(rule, "*> ") < rule_types(rule).text.len) {
         why = "write one type, or a prefix that ends in '*'";
     } else if (!is_topic(equals + 1)) {
@@ -145,6 +154,14 @@ static void check_table(const struct chassis_config_list *table, struct chassis_
     for (size_t i = 0; valid && i < table->n; i++) {
         for (size_t k = 0; k < i; k++) {
             const char *a = table->items[k], *b = table->items[i];
+            if (is_plain_rule(a) && is_plain_rule(b) && strcmp(a, b) != 0 &&
+                strcmp(kafka_rule_topic(a), kafka_rule_topic(b)) == 0) {
+                chassis_buf_printf(
+                    problems,
+                    KAFKA_KEY
+                    "topics: '%s' and '%s' give the plain records of one topic two types\n",
+                    a, b);
+            }
             if (is_fallback(a) == is_fallback(b) && share_a_type(rule_types(a), rule_types(b)) &&
                 strcmp(kafka_rule_topic(a), kafka_rule_topic(b)) != 0) {
                 chassis_buf_printf(problems,
@@ -154,6 +171,33 @@ static void check_table(const struct chassis_config_list *table, struct chassis_
             }
         }
     }
+}
+
+struct chassis_view kafka_find_plain_type(const struct kafka_settings *s, const char *topic)
+{
+    for (size_t i = 0; i < s->topics.n; i++) {
+        const char *rule = s->topics.items[i];
+        if (is_plain_rule(rule) && strcmp(kafka_rule_topic(rule), topic) == 0) {
+            return rule_types(rule).text;
+        }
+    }
+    return chassis_view(NULL, 0);
+}
+
+const char *kafka_find_other_topic(const struct kafka_settings *s, const char *topic,
+                                   struct kafka_types types)
+{
+    const char *other = NULL;
+    for (size_t i = 0; i < s->topics.n; i++) {
+        const char *rule = s->topics.items[i];
+        if (strcmp(kafka_rule_topic(rule), topic) == 0 && share_a_type(rule_types(rule), types)) {
+            return NULL;
+        }
+        if (!is_fallback(rule) && includes_types(rule_types(rule), types)) {
+            other = kafka_rule_topic(rule);
+        }
+    }
+    return strcmp(topic, s->dead_letters) != 0 ? other : NULL;
 }
 
 static int refuse_two_topics(struct kafka_types types, const char *a, const char *b,
@@ -239,6 +283,12 @@ static void check_properties(const struct chassis_config_list *list, struct chas
         if (equals == NULL) {
             chassis_buf_printf(problems, KAFKA_KEY "properties: item %zu must be name=value\n",
                                i + 1);
+        } else if (has_prefix(property, "sasl.") || has_prefix(property, "security.")) {
+            chassis_buf_printf(problems,
+                               KAFKA_KEY "properties: '%.*s' has keys of its own: use " KAFKA_KEY
+                                         "mechanism, user and password_secret, and " SECURE
+                                         " for TLS\n",
+                               (int)(equals - property), property);
         } else if (!is_allowed(property)) {
             chassis_buf_printf(problems,
                                KAFKA_KEY "properties: '%.*s' cannot be changed, because the "

@@ -33,6 +33,11 @@ const char *kafka_settings_property(const struct kafka_settings *s, const char *
 
 /* The topic of a rule of the table. */
 const char *kafka_rule_topic(const char *rule);
+/* The type that the table gives those records of a topic that are no CloudEvents; empty = none. */
+struct chassis_view kafka_find_plain_type(const struct kafka_settings *s, const char *topic);
+/* The topic to which a rule sends all these types, if no rule sends any of them to `topic`; else NULL. */
+const char *kafka_find_other_topic(const struct kafka_settings *s, const char *topic,
+                                   struct kafka_types types);
 /* The topic that has these types: `stream` if that is not NULL, else the one that the table names. */
 int kafka_choose_topic(const struct kafka_settings *s, const char *stream, struct kafka_types types,
                        const char **ret_topic, struct chassis_error *err);

@@ -73,6 +73,18 @@ static bool reads_topic(struct chassis_view word, const char *topic)
            memcmp(word.data + word.len - len, topic, len) == 0;
 }
 
+/* A member without partitions does not show its topics. */
+static bool may_read_topic(const rd_kafka_MemberDescription_t *member, const char *topic)
+{
+    const rd_kafka_topic_partition_list_t *own =
+        rd_kafka_MemberAssignment_partitions(rd_kafka_MemberDescription_assignment(member));
+    bool reads = own == NULL || own->cnt == 0;
+    for (int i = 0; !reads && i < own->cnt; i++) {
+        reads = strcmp(own->elems[i].topic, topic) == 0;
+    }
+    return reads;
+}
+
 static int read_members(rd_kafka_event_t *answer, const char *topic, struct kafka_start *start,
                         struct chassis_error *err)
 {
@@ -90,10 +102,12 @@ static int read_members(rd_kafka_event_t *answer, const char *topic, struct kafk
         }
         for (size_t k = 0; k < rd_kafka_ConsumerGroupDescription_member_count(groups[i]); k++) {
             struct chassis_view word, filters;
-            const char *id = rd_kafka_MemberDescription_client_id(
-                rd_kafka_ConsumerGroupDescription_member(groups[i], k));
-            if (kafka_note_read(chassis_view_str(id), &word, &filters) &&
-                reads_topic(word, topic)) {
+            const rd_kafka_MemberDescription_t *member =
+                rd_kafka_ConsumerGroupDescription_member(groups[i], k);
+            const char *id = rd_kafka_MemberDescription_client_id(member);
+            if (!kafka_note_read(chassis_view_str(id), &word, &filters)) {
+                start->has_foreign_member |= may_read_topic(member, topic);
+            } else if (reads_topic(word, topic)) {
                 kafka_filters_merge(&start->wanted, filters, start->retired_types);
             }
         }
@@ -141,6 +155,7 @@ static int ask_for_commits(rd_kafka_t *rk, struct kafka_start *start,
             kafka_filters_merge(&start->wanted, filters, start->retired_types);
         }
         if (commit->offset >= 0) {
+            start->is_known = true;
             kafka_beginning_merge(&noted, word);
             kafka_origin_note_commit(start->origin, commit->partition);
         }
@@ -187,7 +202,7 @@ static int64_t limit_beginning(const struct kafka_start *start, int32_t partitio
 
 /* The timestamps can only move a beginning back, to records from before Kafka's first answer. The
  * ends are read before them, so a record that arrives between the two questions is not passed. */
-static int find_beginnings(rd_kafka_t *rk, const struct kafka_start *start,
+static int find_beginnings(rd_kafka_t *rk, struct kafka_start *start,
                            rd_kafka_topic_partition_list_t *partitions, struct chassis_error *err)
 {
     const int64_t times[] = {RD_KAFKA_OFFSET_BEGINNING, RD_KAFKA_OFFSET_END,
@@ -205,6 +220,7 @@ static int find_beginnings(rd_kafka_t *rk, const struct kafka_start *start,
         int64_t timed = answers[2]->elems[i].offset >= 0 ? answers[2]->elems[i].offset : end;
         if (p->offset < 0 && first >= 0 && end >= 0) {
             p->offset = MAX(first, MIN(timed, limit_beginning(start, p->partition)));
+            start->n_passed += start->group != NULL && !start->is_known ? p->offset - first : 0;
         }
     }
     while (n != 0) {

@@ -56,6 +56,7 @@ static void write_id_and_time(char id[37], char time[31])
 static void publish_all(const char *servers)
 {
     static char data[DATA_BYTES], id[] = "00000000-0000-0000-0000-000000000000", time[31];
+    const char *topic = get_topic();
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     rd_kafka_conf_set_dr_msg_cb(conf, note_answer);
     rd_kafka_t *rk =
@@ -78,7 +79,7 @@ static void publish_all(const char *servers)
             rd_kafka_header_add(headers, fields[i], -1, fields[i + 1], -1);
         }
         const rd_kafka_vu_t parts[] = {
-            {RD_KAFKA_VTYPE_TOPIC, .u.cstr = TOPIC},
+            {RD_KAFKA_VTYPE_TOPIC, .u.cstr = topic},
             {RD_KAFKA_VTYPE_KEY, .u.mem = {(void *)(uintptr_t)key, strlen(key)}},
             {RD_KAFKA_VTYPE_VALUE, .u.mem = {data, sizeof data}},
             {RD_KAFKA_VTYPE_MSGFLAGS, .u.i = RD_KAFKA_MSG_F_COPY},
@@ -115,7 +116,7 @@ static void consume_all(const char *servers, const char *group)
                               "earliest", "auto.commit.interval.ms", "250", "queued.min.messages",
                               "120000", "queued.max.messages.kbytes", "49152", NULL});
     rd_kafka_topic_partition_list_t *topics = rd_kafka_topic_partition_list_new(1);
-    rd_kafka_topic_partition_list_add(topics, TOPIC, RD_KAFKA_PARTITION_UA);
+    rd_kafka_topic_partition_list_add(topics, get_topic(), RD_KAFKA_PARTITION_UA);
     rd_kafka_poll_set_consumer(rk);
     rd_kafka_subscribe(rk, topics);
     while (n_done < n_events) {

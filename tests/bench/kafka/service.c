@@ -32,7 +32,7 @@ static void note_answer(int status, const char *text, void *data)
 static void *publish_all(void *c)
 {
     static const char data[DATA_BYTES];
-    static const struct chassis_publish_options options = {.stream = TOPIC};
+    const struct chassis_publish_options options = {.stream = get_topic()};
     struct chassis_broker *broker = chassis_broker(c, "catalyst");
     for (long n = 0; n < n_events && !stopping;) {
         struct chassis_event event = {.type = chassis_view_str(TYPE),
@@ -61,7 +61,7 @@ static void stop(struct chassis *c, void *data)
 int main(int argc, char **argv)
 {
     const struct chassis_subscribe_options options = {
-        .stream = TOPIC, .group = getenv("GROUP"), .earliest = true};
+        .stream = get_topic(), .group = getenv("GROUP"), .earliest = true};
     struct chassis *c = chassis_new("bench", argc, argv);
     n_events = getenv("EVENTS") != NULL ? strtol(getenv("EVENTS"), NULL, 10) : 0;
     wait_ms = getenv("WAIT_MS") != NULL ? (int)strtol(getenv("WAIT_MS"), NULL, 10) : 0;

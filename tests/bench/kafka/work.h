@@ -6,10 +6,14 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define TOPIC "flood"
-#define TYPE  "order.placed"
+#define TYPE "order.placed"
 
 enum { DATA_BYTES = 100, KEYS = 1024, KEY_SIZE = 8, OUTBOX_EVENTS = 8192 };
+
+static inline const char *get_topic(void)
+{
+    return getenv("TOPIC") != NULL ? getenv("TOPIC") : "flood";
+}
 
 static inline double read_clock(clockid_t clock)
 {

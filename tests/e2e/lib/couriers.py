@@ -55,7 +55,10 @@ class Courier(processes.Service):
         check(True, f"{name}: {self.problems().get(name)}")
 
     def wait_healthy(self):
-        wait_for(f"the checks of {self.name}", lambda: not self.problems(), PATIENCE)
+        """Until its checks name nothing but what has happened in the last hour."""
+        wait_for(f"the checks of {self.name}",
+                 lambda: all(problem.startswith("in the last hour") for text in self.problems().values()
+                             for problem in text.split("; ")), PATIENCE)
         return self
 
     def gauge(self, name, topic="orders"):

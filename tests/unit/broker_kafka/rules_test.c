@@ -56,7 +56,11 @@ static void wrong_settings_are_named(void **state)
     expect_problem((struct kafka_settings){.topics = LIST("a.*=t", "a.b=u")}, "one topic only");
     expect_problem((struct kafka_settings){.topics = LIST("a.>=t", "a.b=t", "*=u")}, NULL);
     expect_problem((struct kafka_settings){.properties = LIST("acks=1")}, "'acks' cannot");
-    expect_problem((struct kafka_settings){.properties = LIST("sasl.password=hush")}, "cannot");
+    expect_problem((struct kafka_settings){.properties = LIST("sasl.password=hush")}, "mechanism");
+    expect_problem((struct kafka_settings){.topics = LIST("plain:a.*=t")}, "write one type");
+    expect_problem((struct kafka_settings){.topics = LIST("plain:=t")}, "write one type");
+    expect_problem((struct kafka_settings){.topics = LIST("plain:a=t", "plain:b=t")}, "two types");
+    expect_problem((struct kafka_settings){.topics = LIST("plain:a.b=t", "a.*=t")}, NULL);
     expect_problem((struct kafka_settings){.properties = LIST("hush")}, "name=value");
     expect_problem((struct kafka_settings){.properties = LIST("auto.offset.reset=latest")},
                    "cannot");
@@ -177,7 +181,7 @@ static void an_event_is_a_record_of_the_binary_mode(void **state)
                 "ce_specversion=1.0 ce_id=1 ce_source=/s ce_type=a.b "
                 "ce_time=1969-12-31T23:59:59.999999999Z ce_subject=k content-type=text/plain "
                 "ce_traceparent=t traceparent=t ");
-    struct kafka_record record = {"t", 0, 6, 5, V("k"), V("data"), w.headers, w.n};
+    struct kafka_record record = {"t", 0, 6, 5, V("k"), V("data"), w.headers, w.n, NULL};
     assert_int_equal(kafka_record_read(&record, &w.arena, &read, NULL), 0);
     assert_string_equal(read.data.data, "data");
     assert_string_equal(read.content_type.data, "text/plain");
@@ -208,7 +212,7 @@ static void data_that_is_a_cloudevent_stays_data(void **state)
     struct written w = {0};
     chassis_arena_init(&w.arena, NULL, 0, 0);
     kafka_record_write(&event, add_header, &w);
-    struct kafka_record record = {"t", 0, 6, 5, V("k"), V("{}"), w.headers, w.n};
+    struct kafka_record record = {"t", 0, 6, 5, V("k"), V("{}"), w.headers, w.n, NULL};
     assert_int_equal(kafka_record_read(&record, &w.arena, &read, NULL), 0);
     expect_text(read.type, "outer");
     expect_text(read.content_type, STRUCTURED);
@@ -244,7 +248,8 @@ static void other_records_are_read(void **state)
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct chassis_event_attribute headers[] = {{V("content-type"), V(cases[i].content_type)},
                                                     {V("traceparent"), V("t")}};
-        struct kafka_record record = {"topic", 2, 6, 5, V("\xff"), V(cases[i].value), headers, 2};
+        struct kafka_record record = {"topic",           2,       6, 5,   V("\xff"),
+                                      V(cases[i].value), headers, 2, NULL};
         struct chassis_error why = {0};
         struct kafka_item *item = kafka_item_new(&record, &why);
         const struct chassis_event *e = &item->event;
@@ -253,7 +258,9 @@ static void other_records_are_read(void **state)
         assert_string_equal(e->data.data, cases[i].data != NULL ? cases[i].data : cases[i].value);
         assert_string_equal(e->id.data, cases[i].data != NULL ? "1" : "topic:2:6:5");
         assert_int_equal(e->subject.len, 0); /* the key is no text */
-        expect_text(e->attributes[e->n_attributes - 1].value, "t");
+        expect_text(e->attributes[e->n_attributes - 2].value, "t");
+        expect_text(e->attributes[e->n_attributes - 1].name, "recordkeybase64");
+        expect_text(e->attributes[e->n_attributes - 1].value, "/w==");
         kafka_item_free(item);
     }
 }

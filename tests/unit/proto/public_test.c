@@ -40,6 +40,13 @@ static void an_event_carries_a_message(void **state)
     assert_ok(chassis_event_get(&event, &got, arena_of(0), &err));
     assert_int_equal(got.f_int64, 8);
 
+    event.data = V("");
+    assert_error(chassis_event_get(&event, &got, arena_of(0), &err), &err, CHASSIS_MALFORMED,
+                 "tombstone");
+    event.data = chassis_view("\0\0\0\0\1{}", 7);
+    assert_error(chassis_event_get(&event, &got, arena_of(0), &err), &err, CHASSIS_MALFORMED,
+                 "Confluent");
+
     struct chassis_buf *bytes = test_buf();
     chassis_encode(&all, bytes);
     event.data = chassis_buf_view(bytes);

@@ -1,0 +1,192 @@
+#!/usr/bin/python3
+"""On a real Kafka, the outbox keeps the order of each key, and no record is skipped in silence."""
+import base64
+import struct
+
+import lib  # noqa: F401
+import postgres_server
+from couriers import KEY, PATIENCE, start, wait_shared
+from e2e import check, heavy, main, processes, wait_for
+from kafka_server import Kafka, java
+
+QUICK = {"group.initial.rebalance.delay.ms": 0, "auto.create.topics.enable": "false"}
+IMPATIENT = f"{KEY}properties=topic.metadata.propagation.max.ms=1,topic.metadata.refresh.interval.ms=500"
+NOWHERE = "kafka://127.0.0.1:9"
+
+
+def start_kafka(running):
+    kafka = running.add(Kafka(settings=QUICK)).start()
+    kafka.create("dead-letters")
+    return kafka, f"kafka://{kafka.url}"
+
+
+def read_numbers(reader, subject):
+    return [int(e["data"][:3]) for e in reader.events(subject=subject)]
+
+
+def count_waiting(service):
+    return service.metric('chassis_sql_outbox_events{name="main"}')
+
+
+def a_key_waits_for_its_missing_topic(running, kafka, url, database):
+    table = f"{KEY}topics=late.*=late,*=early"
+    kafka.create("early")
+    shops = [start(running, f"shop{n}", url, table, IMPATIENT, database, sql=1,
+                   pgpassword=postgres_server.PASSWORD) for n in range(2)]
+    early = start(running, "early", url, types="*", stream="early")
+    for n in range(300):  # more than a batch
+        shops[n % 2].publish("late.changed", str(n).encode(), subject="a", outbox=1)
+        if n % 100 == 99:
+            shops[n // 100 % 2].publish("other", str(n).encode(), subject="b", outbox=1)
+            early.event(data=str(n).encode())
+    shops[0].publish("other", b"300", subject="a", outbox=1)
+    shops[1].publish("other", b"301", subject="b", outbox=1)
+    early.event(data=b"301")
+    check(read_numbers(early, "a") == [], "a refused event holds up its key, and no other")
+    kafka.create("late")
+    late = start(running, "late", url, types="*", stream="late")
+    wait_for("the key's events", lambda: set(read_numbers(late, "a")) == set(range(300)), PATIENCE, 0.5)
+    wait_for("an empty outbox", lambda: not any(map(count_waiting, shops)), PATIENCE)
+    shops[0].publish("late.changed", b"999", subject="end", outbox=1)
+    late.event(subject="end")
+    check(read_numbers(late, "a")[-300:] == list(range(300)), "then they come in their order")
+    early.event(data=b"300")
+    for service in *shops, early, late:
+        service.stop()
+
+
+def no_instance_overtakes_an_unanswered_batch(running, kafka, url, database):
+    kafka.create("outage")
+    options = {"sql": 1, "pgpassword": postgres_server.PASSWORD}
+    cut_off = start(running, "cut_off", NOWHERE, f"{KEY}topics=*=outage", database, **options)
+    cut_off.publish("changed", b"1", subject="a", outbox=1)
+    wait_for("its batch", lambda: cut_off.metric("chassis_broker_outbox_events") == 1, PATIENCE)
+    other = start(running, "other", url, f"{KEY}topics=*=outage", database, **options)
+    other.publish("changed", b"2", subject="a", outbox=1)
+
+    def is_decided():  # the database takes an idle lock away after 10 s
+        return other.metric("chassis_broker_published_total") or \
+            (other.metric('chassis_sql_outbox_age_seconds{name="main"}') or 0) >= 14
+    wait_for("a long outage", is_decided, PATIENCE, 0.5)
+    check(not other.metric("chassis_broker_published_total"), "the second instance waits")
+    cut_off.kill()
+    reader = start(running, "outage", url, types="*", stream="outage")
+    reader.event(data=b"2")
+    check(read_numbers(reader, "a") == [1, 2], "and sends both once the first is gone")
+    for service in other, reader:
+        service.stop()
+
+
+def a_bad_event_holds_up_no_neighbour(running, kafka, url):
+    kafka.create("compact", config={"cleanup.policy": "compact"})
+    flags = f"{KEY}topics=*=compact", f"--databases.main.url=sqlite:{running.directory('db')}/main.db"
+    offline = start(running, "offline", NOWHERE, *flags, sql=1)
+    for n in range(10):  # a compacted topic refuses a record without a key
+        offline.publish("changed", str(n).encode(), subject="" if n == 5 else "a", outbox=1)
+    offline.publish("changed", b"10" + b" " * 1_010_000, subject="large", outbox=1)
+    offline.publish("changed", b"11", subject="large", outbox=1)
+    offline.publish("changed", b"12", subject="a", outbox=1)
+    offline.kill()
+    shop = start(running, "shop", url, *flags, sql=1)
+    reader = start(running, "compact", url, types="*", stream="compact")
+    reader.event(data=b"12")
+    wait_for("the outbox to settle", lambda: count_waiting(shop) == 3, PATIENCE)
+    check(read_numbers(reader, "a")[-10:] == [0, 1, 2, 3, 4, 6, 7, 8, 9, 12], "its batch is published")
+    check(read_numbers(reader, "large") == [], "an event that is too large holds up its key")
+    for service in shop, reader:
+        service.stop()
+
+
+@heavy("Java")
+def the_outbox_keeps_the_order_of_a_key(running):
+    kafka, url = start_kafka(running)
+    postgres = running.add(postgres_server.Postgres())
+    database = f"--databases.main.url=postgres://drasi@127.0.0.1:{postgres.port}/shop"
+    a_bad_event_holds_up_no_neighbour(running, kafka, url)
+    a_key_waits_for_its_missing_topic(running, kafka, url, database)
+    no_instance_overtakes_an_unanswered_batch(running, kafka, url, database)
+
+
+def produce_event(kafka, topic, kind, data=b"{}", partition=0):
+    headers = {"ce_specversion": "1.0", "ce_id": "1", "ce_source": "/java", "ce_type": kind}
+    kafka.produce(topic, None, data, list(headers.items()), partition)
+
+
+def plain_records_get_a_type_or_are_named(running, kafka, url):
+    kafka.create("orders")
+    kafka.produce("orders", struct.pack(">q", 7), b"poison", [("__TypeId__", "com.shop.Placed")])
+    blind = start(running, "blind", url, f"{KEY}topics=order.*=orders", types="order.*", group="blind")
+    blind.reports("subscriptions", "'orders/blind' has skipped records", "'plain:TYPE=orders'")
+    wait_for("the warning", lambda: "records are skipped" in blind.output())
+    check(blind.metric("chassis_broker_gaps_total") == 1, "the skipped record is counted")
+    typed = start(running, "typed", url, f"{KEY}topics=order.*=orders,plain:order.plain=orders",
+                  types="order.*", group="typed", deliveries=1)
+    parts = {"headertypeid": "com.shop.Placed",
+             "recordkeybase64": base64.b64encode(struct.pack(">q", 7)).decode()}
+    check(typed.event("failed", type="order.plain")["attributes"] == parts, "a handler sees the whole record")
+    typed.reports("subscriptions", "'orders/typed' has made dead letters")
+    undertaker = start(running, "undertaker", url, f"{KEY}topics=order.*=orders", types="order.*",
+                       stream="dead-letters")
+    check(undertaker.event()["attributes"].items() > parts.items(), "and so does its dead letter")
+    for service in blind, typed, undertaker:
+        service.stop()
+
+
+def a_group_says_what_it_has_missed(running, kafka, url):
+    kafka.create("old")
+    for _ in range(3):
+        produce_event(kafka, "old", "a")
+    flags = f"{KEY}topics=a=old", f"{KEY}properties=session.timeout.ms=6000"
+    member = start(running, "new", url, *flags, types="a", group="new", latest=1)
+    wait_for("the warning", lambda: any("Kafka has forgotten it" in line and '"records":3' in line
+                                        for line in member.output().splitlines()), PATIENCE)
+    wait_for("its offset", lambda: kafka.commits("new", "old", 1) == [3], PATIENCE)
+    produce_event(kafka, "old", "unwanted")
+    produce_event(kafka, "old", "a")
+    member.event()
+    check(not member.problems(), "an event that its filter skips is no finding")
+    member.stop()
+    for _ in range(3):
+        produce_event(kafka, "old", "a")
+    kafka.drop_before("old", 7)
+    member = start(running, "again", url, *flags, types="a", group="new", latest=1)
+    member.reports("subscriptions", "'old/new' has lost events")
+    check("forgotten it" not in member.output(), "a known group is not called new")
+    member.stop()
+
+
+def a_stream_against_the_table_is_named(running, kafka, url):
+    kafka.create("audit")
+    audit = start(running, "audit", url, f"{KEY}topics=order.*=orders", types="order.*", stream="audit")
+    audit.reports("subscriptions", "empty topic 'audit'", "types to 'orders'")
+    produce_event(kafka, "audit", "order.placed")
+    audit.wait_healthy().stop()
+
+
+def a_foreign_member_is_named(running, kafka, url):
+    kafka.create("shared", partitions=2)
+    argv = java("org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", kafka.url,
+                "--topic", "shared", "--group", "mixed", "--from-beginning")
+    neighbour = processes.Server(argv, log=f"{running.directory('java')}/log")
+    try:
+        produce_event(kafka, "shared", "a", b"hello")
+        wait_for("Java's member", lambda: "hello" in neighbour.tail(5), PATIENCE, 0.5)
+        member = start(running, "mixed", url, types="a", stream="shared", group="mixed")
+        wait_shared([member], 1, "shared")
+        for partition in 0, 1:
+            produce_event(kafka, "shared", "b", partition=partition)
+        member.reports("subscriptions", "'shared/mixed' has skipped events", "no Draft service")
+    finally:
+        neighbour.stop()
+
+
+@heavy("Java")
+def no_record_is_skipped_in_silence(running):
+    kafka, url = start_kafka(running)
+    plain_records_get_a_type_or_are_named(running, kafka, url)
+    a_group_says_what_it_has_missed(running, kafka, url)
+    a_stream_against_the_table_is_named(running, kafka, url)
+    a_foreign_member_is_named(running, kafka, url)
+
+
+main(the_outbox_keeps_the_order_of_a_key, no_record_is_skipped_in_silence)
