@@ -2,10 +2,11 @@
 # Tests on systems and libraries that this machine does not have.
 
 # clean_debian_test SUITE [ARGUMENT]: tests/systems/stranger.sh as a normal user of that Debian, on the files that
-# git knows, as they are now. The system stays in build/SUITE, so a second run builds only what has changed.
+# git knows, as they are now. The system stays in build/systems, so a second run builds only what has changed.
 clean_debian_test() {
-    local folder=$root/build/$1 git=(git -c safe.directory='*')
+    local folder=$root/build/systems/$1 git=(git -c safe.directory='*')
     [ "$(id -u)" = 0 ] || die "the test in a clean Debian needs root: run it with sudo"
+    install -d -m 700 "$root/build/systems" # root runs git there, and its user's id may be somebody's here
     if [ ! -d "$folder" ]; then
         debian_root "$1" mount
         rm -rf "$folder.new" && mkdir -p "$folder.new"
