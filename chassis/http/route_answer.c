@@ -191,6 +191,10 @@ int chassis_http_html(struct chassis_call *call, const char *html)
 
 int chassis_http_redirect(struct chassis_call *call, const char *location)
 {
+    if (location == NULL || location[0] == '\0') {
+        chassis_call_fail(call, CHASSIS_INTERNAL, "chassis_http_redirect has got no location");
+        return 0;
+    }
     struct chassis_buf url = {0};
     http_append_location(location, &url);
     if (!chassis_call_ended(call)) {

@@ -136,6 +136,8 @@ static void a_location_stays_one_header(struct chassis_test *t)
                          NULL);
     expect_header(t, "location", "/a%20b?c=%C3%A4%0D%0Aset-cookie:%20d");
     expect_header(t, "set-cookie", "");
+    chassis_test_request(t, "GET", "/on", NULL, 500, NULL);
+    chassis_test_request(t, "GET", "/on?to=", NULL, 500, NULL);
 }
 
 static void a_browser_gets_the_page_for_a_failure(struct chassis_test *t)
