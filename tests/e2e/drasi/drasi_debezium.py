@@ -80,6 +80,9 @@ TYPES = [
      "2026-01-31T01:02:03.123456789+01:00"),
     ({"name": TIME + "StructuredDurationDayTimePrecision6"}, {"seconds": -6, "picoseconds": -5 * 10**11},
      "PT-6.5S"),
+    ({"type": "string", "parameters": {"__debezium.source.column.type": "BPCHAR"}}, " a b  ", " a b"),
+    ({"type": "array", "parameters": {"__debezium.source.column.type": "_BPCHAR"}}, ["  ", None], ["", None]),
+    ({"type": "string", "parameters": {"__debezium.source.column.type": "VARCHAR"}}, "a ", "a "),
     ({"type": "int64"}, 2**63 - 1, 2**63 - 1), ({"name": TIME + "Date"}, None, None)]
 
 

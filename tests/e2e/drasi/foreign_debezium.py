@@ -26,6 +26,7 @@ TYPES = [
 INFINITIES = [(kind, f"'{end}'", end) for kind in ("date", "timestamp(3)", "timestamp", "timestamptz")
               for end in ("infinity", "-infinity")]
 POSTGRES_TYPES = INFINITIES + [
+    ("char(9)", "' a b'", " a b"), ("char(3)[]", "'{a,NULL}'", ["a", None]), ("varchar(3)", "'a '", "a "),
     ("boolean", "true", True), ("numeric", "0.005", 0.005), ("money", "12.5", 12.5),
     ("float8", "'NaN'", "NaN"), ("bytea", "'\\x0102'", "AQI="), ("jsonb", "'[1]'", [1]),
     ("time(3)", "'01:02:03.5'", "01:02:03.5"), ("time", "'01:02:03.000004'", "01:02:03.000004"),
@@ -113,6 +114,27 @@ def each_type_has_its_value(shop):
              for column, got in zip(shop.types, row["v"]) if got != column[2]]
     check(not wrong, f"{shop.name}: all types, from the snapshot and from the log: {wrong}")
     shop.is_silent()
+
+
+def a_partitioned_table_is_followed(connect, shop):
+    """It has a connector and a publication of its own."""
+    shop.db.sql("""CREATE TABLE paid (id int, year int, PRIMARY KEY (id, year)) PARTITION BY LIST (year);
+        CREATE TABLE paid_1 PARTITION OF paid FOR VALUES IN (1);
+        CREATE TABLE paid_2 PARTITION OF paid FOR VALUES IN (2);
+        INSERT INTO paid VALUES (1, 1), (2, 2), (3, 1)""")
+    connector = shop.connector | {"name": "paid", "slot.name": "paid", "publication.name": "paid",
+                                  "topic.prefix": "parts", "table.include.list": "public.paid"}
+    connect.add(connector)
+    wait_for("the topic", lambda: "parts.public.paid" in shop.kafka.topics(), PATIENCE, 0.2)
+    shop.rest.source("paid", "Debezium", brokers=[shop.kafka.url], topics=["parts.public.paid"])
+    shop.rest.query("paid", "MATCH (p:paid) RETURN p.id AS id, p.year AS year", ["paid"])
+    for statements in ("", "INSERT INTO paid VALUES (4, 2); DELETE FROM paid WHERE id = 2",
+                       "UPDATE paid SET year = 2 WHERE id = 1"):
+        shop.db.sql(statements)
+        becomes(lambda: shop.rest.rows("paid"), drasi.ordered(shop.db.rows("SELECT id, year FROM paid")),
+                f"a partitioned table: {statements or 'the snapshot'}", PATIENCE)
+    shop.is_silent("paid")
+    connect.delete(connector)
 
 
 def a_killed_connect_goes_on(connect, shops):
@@ -237,6 +259,7 @@ def postgres_and_mysql_are_followed(running, kafka):
     for shop in shops:
         a_snapshot_and_changes(shop)
         each_type_has_its_value(shop)
+    a_partitioned_table_is_followed(connect, shops[0])
     if ALL:  # it starts Java once more
         a_killed_connect_goes_on(connect, shops)
     for shop in shops:

@@ -304,6 +304,32 @@ static struct drs_value set_of(struct chassis_view text, struct chassis_arena *a
     return drs_list(items, n);
 }
 
+/* Whether the schema is that of PostgreSQL's char(n) or of an array of it. Debezium names a column's
+ * own type only with datatype.propagate.source.type. */
+static bool is_padded(struct drs_value schema)
+{
+    struct drs_value type =
+        drs_value_get(drs_value_get(schema, "parameters"), "__debezium.source.column.type");
+    return is_text(type, "BPCHAR") || is_text(type, "_BPCHAR");
+}
+
+/* Removes the spaces at the end of a text, or of each text in a list. PostgreSQL ignores them. */
+static struct drs_value trim_padding(struct drs_value value, struct chassis_arena *arena)
+{
+    while (value.type == DRS_TEXT && value.text.len != 0 &&
+           value.text.data[value.text.len - 1] == ' ') {
+        value.text.len--;
+    }
+    if (value.type != DRS_LIST) {
+        return value;
+    }
+    struct drs_value *items = DRS_NEW(arena, struct drs_value, value.list.count);
+    for (size_t i = 0; i < value.list.count; i++) {
+        items[i] = trim_padding(value.list.items[i], arena);
+    }
+    return drs_list(items, value.list.count);
+}
+
 static bool type_items(const struct drs_typing *typing, struct drs_value schema,
                        struct drs_value *value)
 {
@@ -382,6 +408,8 @@ bool drs_envelope_type(const struct drs_typing *typing, struct drs_value schema,
         *value = drs_is_number(*value)     ? drs_float(drs_real_of(*value))
                  : value->type == DRS_TEXT ? drs_decimal_parse(value->text, arena)
                                            : drs_null();
+    } else if (is_padded(schema)) {
+        *value = trim_padding(*value, arena);
     } else if (value->type == DRS_LIST) {
         return type_items(typing, drs_value_get(schema, "items"), value);
     } else if (value->type == DRS_MAP) {
