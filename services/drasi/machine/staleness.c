@@ -67,12 +67,13 @@ static const char *describe(const struct drs_plan *plan, bool piped, const struc
         return NULL;
     }
     if (is_debezium(source, arena)) {
-        return chassis_arena_printf(arena,
-                                    "may have left out values of '%.*s' in '%.*s', as when a "
-                                    "column is new or a value is large "
-                                    "or cannot be read: the query sees null for them. Its status "
-                                    "says why. As a rule, " DRS_LACKS_REMEDY,
-                                    CHASSIS_VIEW_ARG(o->property), CHASSIS_VIEW_ARG(o->label));
+        return chassis_arena_printf(
+            arena,
+            "may have left out values of '%.*s' in '%.*s', as when a "
+            "column is new or has another type, or a value is large or cannot be read: the query "
+            "sees null or older values. Its status "
+            "says why. As a rule, " DRS_LACKS_REMEDY,
+            CHASSIS_VIEW_ARG(o->property), CHASSIS_VIEW_ARG(o->label));
     }
     return chassis_arena_printf(
         arena,

@@ -311,6 +311,41 @@ def a_load_of_an_expired_stream_warns(running):
     becomes(lambda: "dropped the events" in warnings_of(rest), False, "which ends the warning too")
 
 
+def a_changed_key_or_type_is_reported(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
+    clock = itertools.count(1767225600000)
+
+    def send(op, key, v, kind, mark=None):
+        body = event(op, {"id": key["id"], "v": v}, snapshot=mark, ts_ms=next(clock))
+        add(broker, key, with_schema(body, id={"type": "string"}, v={"type": kind}), "dbo.orders")
+
+    def snapshot_ends_it(v, kind, **more):
+        for key, mark in (("a", "first"), ("b", "last")):
+            send("r", {"id": key, **more}, v, kind, mark)
+        send("u", {"id": "a", **more}, v * 2, kind)
+        shows(rest, "a snapshot and a change", a=v * 2, b=v)
+        becomes(lambda: (warnings_of(rest), rest.status("continuousQueries", "q")["warnings"]), ("", []),
+                "leave no warning")
+    send("c", {"id": "a"}, 0, "int32")
+    rest.source("shop", "Debezium", brokers=[broker.url], topics=["dbo.orders"], snapshots="whole")
+    rest.query("q", ORDERS, ["shop"])
+    snapshot_ends_it(1, "int32")
+    send("u", {"id": "a"}, 3, "int64")
+    shows(rest, "a wider integer", a=3, b=1)
+    check(warnings_of(rest) == "", f"is no other type: {warnings_of(rest)}")
+    send("u", {"id": "a"}, "x", "string")
+    says(rest, "sources", "shop", "column 'v' of 'orders' has another type")
+    says(rest, "continuousQueries", "q", "may have left out values of 'v'")
+    snapshot_ends_it("y", "string")
+    send("u", {"id": "a", "line": 1}, "z", "string")
+    says(rest, "sources", "shop", "the key of 'orders' has other columns")
+    rest.node.stop()
+    rest.node.start()
+    says(rest, "continuousQueries", "q", "may have left out rows of 'orders', or have stale ones")
+    snapshot_ends_it("z", "string", line=1)
+    snapshot_ends_it(4, "int32", part=1)  # both have changed while the connector was stopped
+
+
 main(a_snapshot_replaces_its_table, a_snapshot_may_be_partial, a_load_after_expiry_warns,
      a_load_of_an_expired_stream_warns, only_a_snapshot_that_ends_removes_rows,
-     what_was_never_sent_is_reported)
+     what_was_never_sent_is_reported, a_changed_key_or_type_is_reported)

@@ -84,6 +84,7 @@ static const char *read_key(struct reading *r)
     }
     r->change.id = drs_row_id(r->envelope->topic, parts, n, r->arena);
     r->facts.by_message_key = true;
+    r->facts.key = key.type == DRS_MAP ? key.map : (struct drs_map){0};
     return NULL;
 }
 

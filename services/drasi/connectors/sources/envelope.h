@@ -33,11 +33,12 @@ struct drs_envelope_facts {
     enum drs_snapshot_mark snapshot;
     bool is_outermost; /* the mark is that of the first or last row of all tables */
     bool tombstone;
-    bool by_message_key;             /* the id is made of the topic and the message's key */
-    bool routed;                     /* of a snapshot's row: its topic may have other tables too */
-    bool is_read;                    /* a row of a snapshot, also of an incremental one */
-    struct drs_map before, after;    /* as they were sent, or empty */
-    struct drs_map schemas;          /* of the columns, or empty */
+    bool by_message_key;          /* the id is made of the topic and the message's key */
+    bool routed;                  /* of a snapshot's row: its topic may have other tables too */
+    bool is_read;                 /* a row of a snapshot, also of an incremental one */
+    struct drs_map before, after; /* as they were sent, or empty */
+    struct drs_map key;     /* the fields of the message's key if that gives the id, or empty */
+    struct drs_map schemas; /* of the columns, or empty */
     struct chassis_view *unreadable; /* the columns that are null for that reason */
     size_t n_unreadable;
     struct chassis_view *unsent; /* those that are null because a new row came without them */

@@ -9,6 +9,11 @@
 
 enum { TABLES_MAX = 1024, COLUMNS_MAX = 4096 };
 
+/* Both are hashes. */
+struct column_type {
+    uint64_t column, type;
+};
+
 struct drs_known_table {
     uint64_t label;             /* a hash */
     bool may_have_snapshot;     /* then a filter explains an unknown row */
@@ -16,12 +21,15 @@ struct drs_known_table {
     int64_t newest_ns;          /* Debezium repeats only events that are no newer */
     uint64_t shape;             /* the sum of the hashes of its last row's columns */
     struct chassis_buf columns; /* the hashes of all that it has had */
+    uint64_t key;               /* the sum of the hashes of its key's fields, or 0 */
+    struct chassis_buf types;   /* of struct column_type */
 };
 
 void drs_lacks_fini(struct drs_lacks *lacks)
 {
     for (size_t i = 0; i < lacks->n_tables; i++) {
         chassis_buf_fini(&lacks->tables[i].columns);
+        chassis_buf_fini(&lacks->tables[i].types);
     }
     free(lacks->tables);
 }
@@ -177,6 +185,83 @@ static void compare_columns(struct drs_lacks *lacks, struct drs_known_table *tab
     table->shape = shape;
 }
 
+/* --- changed definitions --- */
+
+/* Integers of all widths count as one type, because widening a column keeps its values. */
+static uint64_t hash_type(struct drs_value schema)
+{
+    struct drs_value parts[] = {drs_value_get(schema, "type"), drs_value_get(schema, "name"),
+                                drs_value_get(drs_value_get(schema, "parameters"), "scale")};
+    uint64_t hash = 0;
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        struct chassis_view text = parts[i].type == DRS_TEXT ? parts[i].text : chassis_view_str("");
+        struct chassis_view integer = chassis_view_str("int");
+        hash = 31 * hash + hash_of(chassis_view_starts_with(text, integer) ? integer : text);
+    }
+    return hash;
+}
+
+/* Adds the column with this type if it is new. NULL if there are too many. The search begins at
+ * `likely`, where the column is as long as the table keeps its columns. */
+static struct column_type *find_type(struct drs_known_table *table, struct column_type wanted,
+                                     size_t likely)
+{
+    size_t n = table->types.len / sizeof wanted;
+    for (size_t i = 0; i < n; i++) {
+        struct column_type *known = (struct column_type *)table->types.data + (likely + i) % n;
+        if (known->column == wanted.column) {
+            return known;
+        }
+    }
+    if (n == COLUMNS_MAX) {
+        return NULL;
+    }
+    chassis_buf_append(&table->types, &wanted, sizeof wanted);
+    return (struct column_type *)table->types.data + n;
+}
+
+/* Debezium sends nothing for the values that a change of type rewrites. */
+static void compare_types(struct drs_feed *feed, struct drs_known_table *table, const char *label,
+                          struct drs_map schemas, bool is_news)
+{
+    for (size_t i = 0; i < schemas.count; i++) {
+        struct chassis_view name = schemas.entries[i].key;
+        struct column_type sent = {hash_of(name), hash_type(schemas.entries[i].value)};
+        struct column_type *known = find_type(table, sent, i);
+        if (known == NULL || known->type == sent.type || !is_news) {
+            continue;
+        }
+        known->type = sent.type;
+        if (drs_feed_note_omission(feed, (struct drs_omission){chassis_view_str(label), name})) {
+            drs_connector_warn_of_label(feed->connector, chassis_view_str(label),
+                                        "column '%.*s' of '%s' has another type, and older rows "
+                                        "may keep their former values: " DRS_LACKS_REMEDY,
+                                        CHASSIS_VIEW_ARG(name), label);
+        }
+    }
+}
+
+/* Other fields give other ids, so no event finds the rows that are stored. */
+static void compare_key(struct drs_feed *feed, struct drs_known_table *table, const char *label,
+                        struct drs_map key, bool is_news)
+{
+    uint64_t sent = 0;
+    for (size_t i = 0; i < key.count; i++) {
+        sent += hash_of(key.entries[i].key);
+    }
+    table->key = table->key != 0 ? table->key : sent;
+    if (sent == 0 || sent == table->key || !is_news) {
+        return;
+    }
+    table->key = sent;
+    if (drs_feed_note_omission(feed, (struct drs_omission){.label = chassis_view_str(label)})) {
+        drs_connector_warn_of_label(feed->connector, chassis_view_str(label),
+                                    "the key of '%s' has other columns, so changes miss its older "
+                                    "rows: " DRS_LACKS_REMEDY,
+                                    label);
+    }
+}
+
 /* --- rows --- */
 
 int drs_lacks_observe(struct drs_lacks *lacks, const struct drs_feed_change *change,
@@ -190,12 +275,18 @@ int drs_lacks_observe(struct drs_lacks *lacks, const struct drs_feed_change *cha
     bool is_news = change->time_ns > table->newest_ns && !facts->is_read;
     table->newest_ns = MAX(table->newest_ns, change->time_ns);
     table->may_have_snapshot = table->may_have_snapshot || facts->is_read || change->truncate;
+    if (change->truncate || facts->snapshot != DRS_SNAPSHOT_NONE) { /* it replaces the older rows */
+        chassis_buf_clear(&table->types);
+        table->key = 0;
+    }
     if (change->truncate) {
         chassis_buf_clear(&table->columns);
         table->shape = 0;
         table->had_rows = false;
         return 0;
     }
+    compare_key(lacks->feed, table, change->label, facts->key, is_news);
+    compare_types(lacks->feed, table, change->label, facts->schemas, is_news);
     if (facts->after.count != 0 && table->columns.len == 0 && table->had_rows && is_news) {
         CHASSIS_TRY(compare_stored_rows(lacks->feed, change, facts, err));
     }

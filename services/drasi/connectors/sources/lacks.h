@@ -1,5 +1,6 @@
 /* Notices rows and values that Debezium has never sent: those of a table that was added to a running
- * connector, and those of a column that was added to a table.
+ * connector, those of a column that was added or got another type, and those of a table whose key
+ * got other columns.
  *
  * It records them as omissions of the feed, so the warnings outlast a restart. What it knows of a
  * table does not: it then asks the stored rows. In doubt it is silent.
@@ -25,8 +26,8 @@ struct drs_lacks {
 };
 
 void drs_lacks_fini(struct drs_lacks *lacks);
-/* Call it for each change with a label, before that is added to the feed. It warns of new columns.
- * Returns 1 if the change shows that rows are missing, unless its own row is stored. */
+/* Call it for each change with a label, before that is added to the feed. It warns of changed
+ * columns and keys. Returns 1 if the change shows that rows are missing, unless its own row is stored. */
 int drs_lacks_observe(struct drs_lacks *lacks, const struct drs_feed_change *change,
                       const struct drs_envelope_facts *facts, struct chassis_error *err);
 /* The row of such a change is not stored. */
