@@ -18,8 +18,12 @@ set_target_properties(chassis::test PROPERTIES
 set(kit ${PROJECT_BINARY_DIR}/replicated)
 foreach(header IN LISTS CHASSIS_REPLICA_HEADERS)
     string(REGEX MATCH "^(([^=]*)/[^=]*)=(.*)" header "${header}")
-    file(MAKE_DIRECTORY ${kit}/${CMAKE_MATCH_2})
-    file(CREATE_LINK ${CMAKE_MATCH_3} ${kit}/${CMAKE_MATCH_1} SYMBOLIC)
+    if(CMAKE_MATCH_2 STREQUAL record) # the build makes it
+        file(MAKE_DIRECTORY ${kit}/record)
+        file(CREATE_LINK ${CMAKE_MATCH_3} ${kit}/${CMAKE_MATCH_1} SYMBOLIC)
+    else() # gcc may follow a link before it looks for the header's neighbours
+        configure_file(${CMAKE_MATCH_3} ${kit}/${CMAKE_MATCH_1} COPYONLY)
+    endif()
 endforeach()
 add_library(chassis::replica INTERFACE IMPORTED GLOBAL)
 set_target_properties(chassis::replica PROPERTIES
