@@ -378,21 +378,6 @@ static void write_postponements(const struct sql_relay *r, struct chassis_buf *s
     }
 }
 
-/* Holds the keys of refused events. An event that Kafka has taken behind one of those stays too, so
- * that it is sent again after it. */
-static void hold_refused(struct sql_relay *r)
-{
-    for (struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
-        if (s->status == 0 && sql_holds_block(&r->holds, s->key, s->n)) {
-            s->status = CHASSIS_BUSY;
-        }
-        if (s->status != 0) {
-            sql_holds_add(&r->holds, s->key, s->n);
-            r->holds.until_ms = r->holds.until_ms != 0 ? r->holds.until_ms : choose_retry_ms(s);
-        }
-    }
-}
-
 /* Kafka refuses all records of a request for one bad one. If several were refused so, it returns the
  * number of the last, else 0. */
 static int64_t find_last_suspect(const struct sql_relay *r)
@@ -408,14 +393,30 @@ static int64_t find_last_suspect(const struct sql_relay *r)
     return n > 1 ? last : 0;
 }
 
+/* Holds the keys of refused events, unless those are suspects. An event that Kafka has taken behind
+ * a refused one stays too, so that it is sent again after it. */
+static void hold_refused(struct sql_relay *r)
+{
+    struct sql_holds of_batch = {0}, *holds = find_last_suspect(r) != 0 ? &of_batch : &r->holds;
+    for (struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
+        if (s->status == 0 && sql_holds_block(holds, s->key, s->n)) {
+            s->status = CHASSIS_BUSY;
+        }
+        if (s->status != 0) {
+            sql_holds_add(holds, s->key, s->n);
+            holds->until_ms = holds->until_ms != 0 ? holds->until_ms : choose_retry_ms(s);
+        }
+    }
+    sql_holds_clear(&of_batch);
+}
+
 /* After the outcome is stored. Suspects are not postponed, but sent again one by one. */
 static void note_held_rows(struct sql_relay *r)
 {
     int64_t suspect = find_last_suspect(r);
     if (suspect != 0) {
         r->singly_until = suspect;
-        r->cursor = r->last = 0;
-        sql_holds_clear(&r->holds);
+        r->cursor = r->batch->n - 1; /* a new pass would try all earlier ones again */
         return;
     }
     for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
