@@ -122,14 +122,21 @@ groups:
         annotations:
           summary: "{{ $labels.service }} fails on most events {{ $labels.subscription }}."
           description: "dctl status has the last error."
+      # A process finds a gap as it starts, and increase() misses what precedes the first scrape.
       - alert: DraftSubscriptionLostEvents
-        expr: sum without (instance) (increase(chassis_broker_gaps_total[1h])) > 0
+        expr: >-
+          sum without (instance) (
+            (chassis_broker_gaps_total > 0 and time() - process_start_time_seconds < 3600)
+            or increase(chassis_broker_gaps_total[1h])) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} has lost or skipped events."
           description: "Its log names the subscription and the cause."
       - alert: DraftSubscriptionDeadLetters
-        expr: sum without (instance) (increase(chassis_broker_dead_letters_total[1h])) > 0
+        expr: >-
+          sum without (instance) (
+            (chassis_broker_dead_letters_total > 0 and time() - process_start_time_seconds < 3600)
+            or increase(chassis_broker_dead_letters_total[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.service }} has new dead letters in Kafka."

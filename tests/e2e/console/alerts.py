@@ -54,7 +54,7 @@ BEHIND = "catalyst_group_behind_seconds stream=s group=g"
 ACCESS_TOKEN = "blueprint_access_token_not_after_seconds token=t"
 BACKUP_PERIOD = "blueprint_backup_period_seconds"
 REQUESTS, HANDLED = "fuse_route_requests_total route=r", "chassis_broker_handled_total subscription=s"
-ENDED = "chassis_unclean_end_timestamp_seconds"
+STARTED, ENDED = "process_start_time_seconds", "chassis_unclean_end_timestamp_seconds"
 MEMORY = "chassis_anonymous_memory_bytes"
 BLIP = "0+0x19 1"  # too short for an alert
 ONCE = "3+0x10 4+0x9"
@@ -177,6 +177,9 @@ ROWS = [
         {f"{HANDLED} result=failed": ("0+6x20", "0+4x20"), f"{HANDLED} result=ok": "0+5x20"}),
     Row("SubscriptionLostEvents", SERVICE, {"chassis_broker_gaps_total": (ONCE, 3)}),
     Row("SubscriptionDeadLetters", SERVICE, {"chassis_broker_dead_letters_total": (ONCE, 3)}),
+    # Counted before the first scrape of a process that is new, or that is not.
+    *(Row(f"Subscription{alert}", SERVICE, {f"chassis_broker_{name}_total": 1, STARTED: (1, -3600)})
+      for alert, name in (("LostEvents", "gaps"), ("DeadLetters", "dead_letters"))),
     Row("SubscriptionBehind", SERVICE, {"chassis_broker_lag_events topic=t group=g": (600, 400),
                                         "chassis_broker_received_total": "0+100x20"}),
     Row("HandlerHanging", {**JOB, "service": "shop", "handler": "M"},
