@@ -12,6 +12,7 @@ from kafka_broker import Request, pack
 
 PATIENCE = 240  # seconds; Java starts slowly on a busy machine
 TOPIC, GROUP = 2, 3  # kinds of resources
+NOT_LEADER = 6  # the error while a node lists a new topic, but has not opened its log
 OPERATIONS = {"read": 3, "write": 4, "create": 5, "delete": 6, "describe-configs": 10, "alter-configs": 11}
 QUICK_START = ("-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 
@@ -213,10 +214,14 @@ class Kafka:
 
     def produce(self, topic, key, value, headers=(), partition=0):
         """Stores one record as it is given. The first living node must lead the partition."""
-        r = self.ask(0, 3, "hhiA", -1, -1, 60000,
-                     [pack("SA", topic, [pack("iB", partition, make_batch(key, value, headers))])])
-        if error := r.take("iSiih")[-1]:
-            raise Failed(f"topic '{topic}' refuses a record: error {error}")
+        records = [pack("SA", topic, [pack("iB", partition, make_batch(key, value, headers))])]
+
+        def try_store():
+            error = self.ask(0, 3, "hhiA", -1, -1, 60000, records).take("iSiih")[-1]
+            if error not in (0, NOT_LEADER):
+                raise Failed(f"topic '{topic}' refuses a record: error {error}")
+            return error == 0
+        wait_for(f"the leader of '{topic}'", try_store, PATIENCE, 0.2)
 
     def allow(self, user, kind, prefix, *operations):
         rules = [pack("bSbSSbb", kind, prefix, 4, f"User:{user}", "*", OPERATIONS[o], 3) for o in operations]
