@@ -147,6 +147,16 @@ const struct kafka_filter *kafka_filters_match(const struct kafka_filters *f,
     return NULL;
 }
 
+bool kafka_filters_name_type(const struct kafka_filters *f, struct chassis_view type)
+{
+    for (const struct kafka_filter *filter = f->first; filter != NULL; filter = filter->next) {
+        if (!filter->types.prefix && chassis_view_eq(filter->types.text, type)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void kafka_note_write(const char *word, const struct kafka_filters *f, struct chassis_buf *out)
 {
     chassis_buf_append_str(out, MARK);

@@ -36,6 +36,8 @@ void kafka_filters_merge(struct kafka_filters *f, struct chassis_view text,
 /* The first filter that matches, or NULL. */
 const struct kafka_filter *kafka_filters_match(const struct kafka_filters *f,
                                                const struct chassis_event *event);
+/* Whether a filter has exactly this type, with any tags. */
+bool kafka_filters_name_type(const struct kafka_filters *f, struct chassis_view type);
 
 /* A note is `draft1:WORD:FILTERS`. A member's client id is one, with `SERVICE/TOPIC` as its
  * word. The metadata of a committed offset is one, with the group's beginning. */

@@ -149,8 +149,10 @@ static void run_worker(struct chassis_task *task)
 static void skip_item(struct kafka_group *g, struct kafka_item *item)
 {
     const struct kafka_host *host = g->context->host;
-    bool is_untyped = kafka_event_is_plain(&item->event) &&
-                      (g->plain_type == NULL || !chassis_view_is(item->event.type, g->plain_type));
+    bool is_untyped =
+        kafka_event_is_plain(&item->event) &&
+        (g->plain_type == NULL || !chassis_view_is(item->event.type, g->plain_type)) &&
+        !kafka_filters_name_type(&g->wanted, item->event.type);
     if (is_untyped || g->has_foreign_member) {
         host->counter_add(host->gaps, 1);
         g->must_log_losses |=

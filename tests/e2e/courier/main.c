@@ -1,6 +1,7 @@
 /* A service that publishes and handles events as its environment says. lib/couriers.py drives it.
  *
  * TYPES         one subscription for each, with GROUP, STREAM, PARALLEL, DELIVERIES, ORDERED, LATEST
+ * SUBJECT       they take only events with this subject
  * LEDGER        a file that gets a line for each numbered event: "acknowledged|handled SUBJECT DATA"
  * LOAD          publishes numbered events every EVERY_MS, under subjects that begin with this text,
  *               until the file LEDGER.stop exists
@@ -201,6 +202,12 @@ int main(int argc, char **argv)
         options.deliveries = read_number("DELIVERIES", 0);
         options.backoff_ms = backoff_ms;
         options.n_backoff_ms = 1;
+    }
+    struct chassis_event_attribute tag = {.name = chassis_view_str("subject")};
+    if (getenv("SUBJECT") != NULL) {
+        tag.value = chassis_view_str(getenv("SUBJECT"));
+        options.tags = &tag;
+        options.n_tags = 1;
     }
     struct chassis *c = service = chassis_new("courier", argc, argv);
     if (getenv("LEDGER") != NULL) {

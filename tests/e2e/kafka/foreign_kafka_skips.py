@@ -1,6 +1,9 @@
 #!/usr/bin/python3
 """On a real Kafka, the outbox keeps the order of each key, and no record is skipped in silence."""
 import base64
+import contextlib
+import json
+import sqlite3
 import struct
 
 import lib  # noqa: F401
@@ -97,12 +100,33 @@ def a_bad_event_holds_up_no_neighbour(running, kafka, url):
         service.stop()
 
 
+def many_bad_events_are_tried_in_one_pass(running, kafka, url):
+    path, bad = f"{running.directory('bad')}/main.db", 600
+    flags = f"{KEY}topics=*=compact", f"--databases.main.url=sqlite:{path}"
+    offline = start(running, "keyless", NOWHERE, *flags, sql=1)
+    offline.publish("changed", b"0", outbox=1)
+    offline.kill()
+    with contextlib.closing(sqlite3.connect(path)) as db, db:
+        db.execute("UPDATE draft_outbox SET stored_ms = stored_ms + 3600000")  # the shortest pause
+        db.executemany("INSERT INTO draft_outbox (service, id, type, event, stored_ms) SELECT service, ?,"
+                       " type, event, stored_ms FROM draft_outbox LIMIT 1", [(n,) for n in range(1, bad)])
+    shop = start(running, "many", url, *flags, sql=1)
+
+    def read_refused():
+        numbers = [json.loads(line)["n"] for line in shop.output().split("\n")[:-1] if "it stays" in line]
+        return numbers[:numbers.index(bad)] if bad in numbers else None
+    attempts = wait_for("the last event's turn", read_refused, PATIENCE, 0.5).count(1)
+    check(attempts <= 2, f"the first event is tried in its batch and alone, and then waits: {attempts}")
+    shop.stop()
+
+
 @heavy("Java")
 def the_outbox_keeps_the_order_of_a_key(running):
     kafka, url = start_kafka(running)
     postgres = running.add(postgres_server.Postgres())
     database = f"--databases.main.url=postgres://drasi@127.0.0.1:{postgres.port}/shop"
     a_bad_event_holds_up_no_neighbour(running, kafka, url)
+    many_bad_events_are_tried_in_one_pass(running, kafka, url)
     a_key_waits_for_its_missing_topic(running, kafka, url, database)
     no_instance_overtakes_an_unanswered_batch(running, kafka, url, database)
 
@@ -128,7 +152,11 @@ def plain_records_get_a_type_or_are_named(running, kafka, url):
     undertaker = start(running, "undertaker", url, f"{KEY}topics=order.*=orders", types="order.*",
                        stream="dead-letters")
     check(undertaker.event()["attributes"].items() > parts.items(), "and so does its dead letter")
-    for service in blind, typed, undertaker:
+    kafka.produce("orders", b"wanted", b"{}", [])
+    choosy = start(running, "choosy", url, types="orders", stream="orders", subject="wanted")
+    choosy.event()
+    check(not choosy.metric("chassis_broker_gaps_total"), "a tag may skip records whose type is asked for")
+    for service in blind, typed, undertaker, choosy:
         service.stop()
 
 
