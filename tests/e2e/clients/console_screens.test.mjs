@@ -300,7 +300,8 @@ flow("routes: an authorization server is shown with its state", async (open) => 
   const route = { name: "admin", match: { prefix: "/admin" } };
   await addRoute({ ...route, externalAuth: { service: "gate" } });
   const page = await open("#/routes?url=/admin");
-  await shows(page, ".outcome", ["admin takes it, but its authorization server has no usable instance."]);
+  await shows(page, ".outcome", /^admin takes it, but its authorization server has no usable instance\./);
+  await shows(page, ".outcome", /can be avoided: with another host/);
   await press(page, "admin");
   await shows(page, ".title .state", ["no usable authorization server"]);
   await row(page, "Authorization server", "gate", "no instance");
