@@ -230,7 +230,8 @@ static int cmd_import(struct dctl *d, int argc, char **argv, struct chassis_erro
 static const char *const first_project =
     "\nendpoint: 127.0.0.1:2221 # of Blueprint\n"
     "\n"
-    "# What `dctl run` starts: each when the one before it is healthy. docs/guide/projects.md has "
+    "# What `dctl run` starts: each when the one before it is healthy. docs/reference/programs.md "
+    "has "
     "all keys.\n"
     "services:\n"
     "  - name: blueprint\n"

@@ -1,4 +1,4 @@
-/* draft.yaml: what a project is and which services it runs; docs/guide/projects.md has its keys.
+/* draft.yaml: what a project is and which services it runs; docs/reference/programs.md has its keys.
  *
  * Invariants: an unknown key is an error with file:line; names are unique; `after` names services of
  * the file and has no circle.
