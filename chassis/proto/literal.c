@@ -127,6 +127,7 @@ void chassis_mark_set_(ProtobufCMessage *message, const void *member, const char
         CHASSIS_PANIC("CHASSIS_SET needs an initialised message, and a field that is no list: '%s'",
                       name);
     }
+    // cppcheck-suppress nullPointerRedundantCheck ; a panic does not return
     if (field->quantifier_offset == 0) {
         return;
     }
