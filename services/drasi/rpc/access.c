@@ -90,7 +90,7 @@ int drs_authorize(const struct drs_caller *caller, enum drs_right right, const c
 {
     char scope[SCOPE_SIZE];
     if (right == DRS_MAY_WRITE && drs_needs_source_rights(caller)) {
-        struct drs_source_need source;
+        struct drs_source_need source = {0};
         drs_source_need_init(&source, ACCESS_PRODUCE_STREAMS, chassis_view_str(name));
         return access_check(caller->process_call, &source.need, err);
     }
