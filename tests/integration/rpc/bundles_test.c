@@ -172,11 +172,9 @@ static void write_transcript(const struct chassis_reply *reply, void *data)
     struct transcript *t = data;
     bool failed = reply->code != 0 && reply->code != CHASSIS_RESOURCE_EXHAUSTED;
     size_t n;
-    /* A newer gRPC puts words of its own around this sentence. */
-    const char *size = strstr(reply->text, "Received message larger");
-    const char *text = size != NULL ? size : reply->text;
-    chassis_buf_printf(&t->text, "%d '%.*s' not_run=%d headers ", reply->code,
-                       (int)strcspn(text, size != NULL ? ")" : ""), text, reply->not_run);
+    /* Each version of gRPC has other words around these. */
+    const char *text = strstr(reply->text, "larger than max") != NULL ? "too large" : reply->text;
+    chassis_buf_printf(&t->text, "%d '%s' not_run=%d headers ", reply->code, text, reply->not_run);
     const struct chassis_pair *pairs = reply->all_headers(reply, &n);
     print_pairs(&t->text, pairs, n, failed);
     chassis_buf_append_str(&t->text, "trailers ");
