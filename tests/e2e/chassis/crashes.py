@@ -277,7 +277,7 @@ def the_kit_names_the_mistake(running):
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     for test, text in {"null": f"{METHOD}.*\nmake at .*{PLACE}", "event": 'method="event order.placed"',
                        "after_the_reply": "field 'text' is not valid UTF-8",
-                       "local": r"field 'part.parts\[1\].text' .* points into the stack"}.items():
+                       "local": "field 'careless.v1.Item.text' points to a local variable"}.items():
         done = run([f"{PROGRAM}_mistakes", test])
         check(done.code == 1 and re.search(text, done.err), f"{test}: {done.err[:600]}")
 
