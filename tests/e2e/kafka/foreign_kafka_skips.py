@@ -149,6 +149,7 @@ def plain_records_get_a_type_or_are_named(running, kafka, url):
              "recordkeybase64": base64.b64encode(struct.pack(">q", 7)).decode()}
     check(typed.event("failed", type="order.plain")["attributes"] == parts, "a handler sees the whole record")
     typed.reports("subscriptions", "'orders/typed' has made dead letters")
+    check(typed.metric("chassis_broker_dead_letters_total") >= 1, "they are counted")
     undertaker = start(running, "undertaker", url, f"{KEY}topics=order.*=orders", types="order.*",
                        stream="dead-letters")
     check(undertaker.event()["attributes"].items() > parts.items(), "and so does its dead letter")
