@@ -197,7 +197,7 @@ def a_page_of_another_site_cannot_post(running):
 
 
 def the_manuals_lines_for_nginx_pass_forms_and_sockets(running):
-    manual = (Path(__file__).resolve().parents[3] / "docs/guide/ports.md").read_text()
+    manual = (Path(__file__).resolve().parents[3] / "docs/reference/ports.md").read_text()
     lines = manual[manual.index("    listen 80 "):].split("\n\n")[0]
     kiosk, sockets = Kiosk(running), running.service("sockets_service")
     ports, servers = processes.free_ports(2), ""
