@@ -1,4 +1,4 @@
-/* The shows of a theatre: the example of docs/guide/resources.md and docs/guide/json.md. */
+/* The shows of a theatre: the example of docs/guide/resources.md and docs/reference/contracts.md. */
 #include <chassis/chassis.h>
 #include <shows/v1/shows.chassis.h>
 

@@ -1,4 +1,4 @@
-/* JSON for somebody else's API, without a contract. See docs/guide/json.md.
+/* JSON for somebody else's API, without a contract. See docs/reference/contracts.md.
  *
  *     struct chassis_json *body = chassis_json_new(arena);
  *     chassis_json_add_int(body, "amount", cents);

@@ -1,5 +1,5 @@
 /* Statuses and error bodies of REST, for an API that somebody else has specified. gRPC, Connect and
- * JSON calls keep their own. See docs/guide/any-api.md.
+ * JSON calls keep their own. See docs/reference/contracts.md.
  */
 #ifndef CHASSIS_REST_H
 #define CHASSIS_REST_H

@@ -10,6 +10,8 @@ import lib  # noqa: F401
 import console
 from e2e import check, main
 
+STATUSES = "docs/reference/contracts.md#HTTP statuses and error bodies"
+
 
 class Client:
     def __init__(self, service, token=None):
@@ -101,14 +103,13 @@ def meets_the_specification(running, *flags):
     service.start()
     users(guest, cy)
     comments(guest, cy, di, articles(guest, cy, di))
-    console.follow("docs/guide/any-api.md", {}, r"(?!)", {"localhost:8091": service.url("")[7:]})
+    console.follow(STATUSES, {}, r"(?!)", {"localhost:8091": service.url("")[7:]})
 
 
 def on_sqlite(running):
     meets_the_specification(running)
-    for page in "any-api", "api-keys":
-        console.check_excerpts(f"docs/guide/{page}.md", "examples/realworld", "examples/wall",
-                               "tests/e2e/memos")
+    for page in STATUSES, "docs/guide/api-keys.md":
+        console.check_excerpts(page, "examples/realworld", "examples/wall", "tests/e2e/memos")
 
 
 def on_postgresql(running):

@@ -209,17 +209,19 @@ def what_is_not_used_is_not_linked(running):
     check(done.code == 2 and "not replicated" in done.err, "echo says so")
 
 
+PAGES = "docs/guide/resources.md", "docs/reference/contracts.md#The form of JSON"
+
+
 def follow_guides(running, *flags):
     shows = running.service("shows", flags)
-    for page in ("resources", "json"):
-        console.follow(f"docs/guide/{page}.md", {}, r'(?<=token":")[\w-]+',
-                       {"localhost:8091": shows.url("")[7:]})
+    for page in PAGES:
+        console.follow(page, {}, r'(?<=token":")[\w-]+', {"localhost:8091": shows.url("")[7:]})
 
 
 def the_guides_on_sqlite(running):
     follow_guides(running)
-    for page in ("resources", "json"):
-        console.check_excerpts(f"docs/guide/{page}.md", "examples/shows", "tests/e2e/depot")
+    for page in PAGES:
+        console.check_excerpts(page, "examples/shows", "tests/e2e/depot")
 
 
 def the_guides_and_the_kit_on_postgresql(running):

@@ -8,9 +8,16 @@ from e2e import check, processes, run
 END = "-- end of command --"
 
 
+def read_page(page):
+    """The text of a page, or with "PAGE#TITLE" that of its section "## TITLE"."""
+    path, _, title = page.partition("#")
+    text = Path(processes.SOURCE, path).read_text(encoding="utf-8")
+    return text.split(f"\n## {title}\n")[1].split("\n## ")[0] if title else text
+
+
 def steps(page):
     """(command, output) of all console blocks. A backslash continues a command on the next line."""
-    text = Path(processes.SOURCE, page).read_text(encoding="utf-8")
+    text = read_page(page)
     for block in re.findall(r"^```console\n(.*?)^```", text, re.S | re.M):
         for step in re.split(r"^\$ ", block.replace("\\\n", ""), flags=re.M)[1:]:
             yield step.partition("\n")[::2]
@@ -34,7 +41,7 @@ def check_excerpts(page, *folders):
     """The page's code is in the files of these folders, apart from white space. "…" leaves out lines."""
     sources = "".join(word for folder in folders for path in Path(processes.SOURCE, folder).rglob("*.*")
                       for word in path.read_text(encoding="utf-8").split())
-    text = Path(processes.SOURCE, page).read_text(encoding="utf-8")
+    text = read_page(page)
     parts = [part for block in re.findall(r"^```(?:c|cpp|cmake|proto|sql)\n(.*?)^```", text, re.S | re.M)
              for part in block.split("…\n")]
     missing = [part for part in parts if "".join(part.split()) not in sources]
