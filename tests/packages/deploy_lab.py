@@ -71,8 +71,9 @@ def set_up(site, tar, folder):
     site.operator(install)
 
 
-def guide_blocks(page="deploying"):
-    return re.findall(r"```sh\n(.*?)```", Path(SOURCE, f"docs/guide/{page}.md").read_text(), re.S)
+def guide_blocks(from_ci=False):
+    by_hand, job = Path(SOURCE, "docs/guide/deploying.md").read_text().split("\n## From CI\n")
+    return re.findall(r"```sh\n(.*?)```", job if from_ci else by_hand, re.S)
 
 
 class Lab:

@@ -1,4 +1,4 @@
-"""setup.py ROOT.tar FOLDER: dctl setup on empty machines, and docs/guide/deploying.md and ci.md."""
+"""setup.py ROOT.tar FOLDER: dctl setup on empty machines, and docs/guide/deploying.md."""
 import re
 import shlex
 
@@ -90,7 +90,7 @@ def ci_deploys_through_a_bastion(site):
                      cd /home/ci; printf 'Host n1 n2 n3\\n    ProxyJump root@n5\\n' >.ssh/config
                      sed -i 's/ FROM shop_item"/ FROM shop_items"/' shop/shop/shop.c
                      sed -i 's/^\\( *\\)ports: \\[.*/&\\n\\1watch: 1s/' shop/draft.yaml; chown -R ci: .""")
-    (site.machines["workstation"].root / "home/ci/job").write_text(guide_blocks("ci")[0])
+    (site.machines["workstation"].root / "home/ci/job").write_text(guide_blocks(from_ci=True)[0])
     site.ip("workstation", "route add prohibit 192.0.2.0/30")
     says(site.operator("""export SSH_KEY=$(cat .ssh/id_ed25519) KNOWN_HOSTS=$(cat .ssh/known_hosts)
                           cd /home/ci/shop; runuser -u ci -- sh -e ../job"""), "deployment 5 is done")
