@@ -16,7 +16,7 @@ from sites import Centre, events  # noqa: E402
 hosts.enter()
 hosts.shell("ip link set lo up")
 SYSROOT = f"{processes.SOURCE}/build/deps/arm64/root"
-GUIDE = Path(processes.SOURCE, "docs/guide/cross-building.md").read_text("utf-8")
+GUIDE = Path(processes.SOURCE, "docs/guide/boards.md").read_text("utf-8").split("## Boards without Debian")[1]
 BUILD, COPY, KEYS, INIT = re.findall(r"```\w+\n(.*?)```", GUIDE, re.S)
 
 
