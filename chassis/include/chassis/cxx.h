@@ -1,4 +1,4 @@
-/* What differs between C and C++. See docs/guide/cxx.md. */
+/* What differs between C and C++. See docs/guide/embedding.md. */
 #ifndef CHASSIS_CXX_H
 #define CHASSIS_CXX_H
 

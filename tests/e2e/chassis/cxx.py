@@ -78,7 +78,7 @@ def with_clang(running):
 
 @heavy("it compiles")
 def with_cmake_as_in_the_guide(running):
-    console.check_excerpts("docs/guide/cxx.md", SOURCE)
+    console.check_excerpts("docs/guide/embedding.md#C++", SOURCE)
     check_tests(installed.build(SOURCE, BUILD, processes.workdir("cxx")) + "/stock_test")
 
 

@@ -65,7 +65,7 @@ def the_daemon_of_the_guide_keeps_its_signals(running):
     daemon = folder.start_daemon()
     daemon.process.send_signal(signal.SIGHUP)
     wait_for("the reload", lambda: answer("d.sock")[1] == "hi after 1 reloads", 60)
-    console.check_excerpts(GUIDE, "examples/daemon")
+    console.check_excerpts(GUIDE, "examples/daemon", "tests/e2e/out_of_tree/cxx")
     console.follow(GUIDE, {}, "(?!)", {"/tmp/daemon.sock": "d.sock"})
     check('"rpc":0,"http":0,"admin":0' in daemon.tail(), "it has no port")
     check(daemon.stop() == 0 and "goodbye" in daemon.tail(), "its own clean-up runs")
