@@ -164,7 +164,7 @@ void chassis_call_abort(struct chassis_call *call, const struct chassis_error *e
 /* Response headers (before the first message) and trailers. Keys are sent in lower case; "-bin" takes
  * bytes. A content-type counts only for a unary success by REST, or that of an HTTP route.
  * One that cannot be sent, as with a line break, turns a success into CHASSIS_INTERNAL.
- * docs/reference/headers.md has the rules for each protocol. */
+ * docs/reference/http.md has the rules for each protocol. */
 void chassis_call_set_header(struct chassis_call *call, const char *key, struct chassis_view value);
 void chassis_call_set_trailer(struct chassis_call *call, const char *key,
                               struct chassis_view value);

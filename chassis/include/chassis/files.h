@@ -5,7 +5,7 @@
  * Both set the type and an ETag, and handle HEAD, conditional requests and one range (RFC 9110).
  * A client that accepts gzip gets NAME.gz, if that exists and has the content of NAME, and unless
  * the folder is `untrusted`.
- * docs/reference/files-and-forms.md has the rules and limits.
+ * docs/reference/http.md has the rules and limits.
  *
  * Invariants: no name or symbolic link leads out of the directory, and names that begin with a dot are
  * not found. A slow client holds no thread. If the file shrinks, the answer is broken off.

@@ -10,7 +10,7 @@
  * Give a route that takes files an `upload_directory`, and keep them with chassis_form_save. With
  * `file_piece` they come in pieces instead. Both slow the client down to the speed of the service.
  * Otherwise the whole form is kept in memory.
- * docs/reference/files-and-forms.md has the rules and limits.
+ * docs/reference/http.md has the rules and limits.
  *
  * Invariants: `function` or `handle` runs only for a complete and valid form. The chassis answers any other with a
  * 4xx. So with `file_piece`, keep files only in `handle`, and remove the others in chassis_call_on_end.

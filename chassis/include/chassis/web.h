@@ -10,7 +10,7 @@
  *     }
  *     chassis_with_http_route(c, &(struct chassis_http_route){"GET", "/greet/{name}", .function = greet});
  *
- * docs/reference/routes-and-cookies.md has the rules and limits.
+ * docs/reference/http.md has the rules and limits.
  *
  * Invariants: a cookie that is set is sent, or the call fails with CHASSIS_INTERNAL.
  * Threads: the one that handles the call.

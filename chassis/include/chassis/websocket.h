@@ -1,4 +1,4 @@
-/* WebSockets (RFC 6455) on a path of the HTTP port. See docs/reference/websockets.md.
+/* WebSockets (RFC 6455) on a path of the HTTP port. See docs/reference/http.md.
  *
  *     static void enter(struct chassis_call *call, const struct chassis_http_request *request)
  *     {
