@@ -1,4 +1,4 @@
-# Alert rules for a Draft platform. docs/reference/findings.md lists their conditions.
+# Alert rules for a Draft platform. docs/reference/findings.md lists them.
 # They expect the job "draft" and the label "service", as prometheus.yml sets them.
 groups:
   - name: draft-services

@@ -221,7 +221,7 @@ def each_alert_fires_and_is_silent(running):
         if missing:
             check(False, f"the texts of {row.alert} use labels that it does not have: {missing}")
     page = read(f"{processes.SOURCE}/docs/reference/findings.md")
-    documented = dict(re.findall(r"^\| `(Draft\w+)` \| (\w+) ", page, re.M))
+    documented = dict(re.findall(r"`(Draft\w+)` \((\w+)\)", page))
     check(documented == {name: re.search(r"severity: (\w+)", rule)[1] for name, rule in rules.items()},
           "and is in the reference, with its severity")
     check_rows(running, ROWS, "1m")
