@@ -30,7 +30,7 @@
 #define CHASSIS_CONSENSUS_DESCRIBE "draft.cluster.v1.NodeStatus?"
 
 #define CHASSIS_CONSENSUS_REPAIR                                                                   \
-    "replace this node, or restore a backup: see docs/guide/backup-restore.md"
+    "replace this node, or restore a backup: see docs/guide/recovery.md"
 
 /* Bugs injected on purpose, so that a test can show that the simulation finds them. Never set
  * outside tests. */
