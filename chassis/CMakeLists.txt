@@ -17,4 +17,5 @@ endforeach()
 chassis_umbrella()           # chassis::chassis: all of them
 add_subdirectory(testing)    # no module: the simulated machine of tests
 add_subdirectory(device)     # no module: the library for firmware
+add_subdirectory(kafka)      # no module: a connection for plugins
 add_subdirectory(mqtt)       # no module: a client for plugins

@@ -16,6 +16,7 @@ struct engines {
     struct chassis_executor *loop, *workers;
     struct engine items[2];
     size_t n;
+    struct kafka_certificate certificate;
     pthread_mutex_t mutex;     /* guards the list and its elements */
     pthread_cond_t idle;       /* a slot has become so */
     struct chassis_list pairs; /* struct pair */
@@ -189,6 +190,7 @@ static void close_engines(struct chassis_broker *base, uint64_t flush_ms)
     chassis_list_foreach_safe (it, &e->pairs) {
         free_pair(e, chassis_list_entry(it, struct pair, link));
     }
+    kafka_certificate_close(&e->certificate);
     pthread_cond_destroy(&e->idle);
     pthread_mutex_destroy(&e->mutex);
     free(e);
@@ -200,9 +202,15 @@ static int add_engine(struct engines *e, const char *url, const struct broker_en
     struct engine *engine = &e->items[e->n];
     struct chassis_broker_options options = *o->broker;
     options.url = url;
-    CHASSIS_TRY(kafka_is_url(url) ? broker_kafka_open(o->kafka_plugin, o->kafka, &options,
-                                                      &engine->broker, &engine->kafka, err)
-                                  : chassis_broker_catalyst.open(&options, &engine->broker, err));
+    if (kafka_is_url(url)) {
+        struct kafka_settings s = *o->kafka;
+        s.reloaded = e->certificate =
+            kafka_certificate_open(s.certificate, s.key, chassis_log_module("broker"));
+        CHASSIS_TRY(
+            broker_kafka_open(o->kafka_plugin, &s, &options, &engine->broker, &engine->kafka, err));
+    } else {
+        CHASSIS_TRY(chassis_broker_catalyst.open(&options, &engine->broker, err));
+    }
     e->n++;
     return 0;
 }

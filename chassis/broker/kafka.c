@@ -77,11 +77,12 @@ int broker_kafka_open(const char *path, const struct kafka_settings *settings,
     struct chassis_error failure = {0};
     void *entry = NULL;
     if (chassis_os_plugin_load(path, KAFKA_PLUGIN_SYMBOL, &entry, &failure) != 0) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "load the plugin for Kafka: %s; install the package "
-                                 "draft-broker-kafka, or put the file into ../lib/draft of the "
-                                 "program",
-                                 failure.text);
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "load the plugin for Kafka: %s; install the package "
+            "draft-broker-kafka of this release or a later one, or put the file "
+            "into ../lib/draft of the program",
+            failure.text);
     }
     const struct kafka_plugin *plugin = entry;
     pthread_once(&once, init_host);

@@ -6,11 +6,13 @@
 #define KEYS(KEY) \
     KEY(second_url, STRING, "brokers.catalyst.also_subscribe", NULL, "URL of a second broker at which each subscription is made too, during a move to or from Kafka.") \
     KEY(topics, LIST, "brokers.catalyst.topics", NULL, "Kafka: the topics of events without a stream, as TYPE=TOPIC. A type may end in *; * alone takes the rest.") \
+    KEY(streams, LIST, "brokers.catalyst.streams", NULL, "Kafka: the topics of streams, as STREAM=TOPIC. Any other stream has the topic of its own name.") \
+    KEY(group_prefix, STRING, "brokers.catalyst.group_prefix", NULL, "Kafka: a text before the name of each group, such as prod. with its dot.") \
     KEY(dead_letters, STRING, "brokers.catalyst.dead_letters", "dead-letters", "Kafka: the topic for the dead letters of all groups.") \
     KEY(retired_types, LIST, "brokers.catalyst.retired_types", NULL, "Kafka: types that the service's groups no longer ask for, as their subscriptions named them.") \
     KEY(user, STRING, "brokers.catalyst.user", NULL, "Kafka: the user for SASL.") \
-    KEY(password_secret, STRING, "brokers.catalyst.password_secret", NULL, "Kafka: name of the secret with the user's password. It is read again after a refused login.") \
-    KEY(mechanism, ENUM, "brokers.catalyst.mechanism", "plain", "Kafka: the mechanism of SASL. SCRAM with Kafka 4 needs librdkafka 2.6.1.", .choices = CONFIG_CHOICES("plain", "scram-sha-256", "scram-sha-512")) \
+    KEY(password_secret, STRING, "brokers.catalyst.password_secret", NULL, "Kafka: name of the secret with the user's password, or with the token for oauthbearer. A change needs no restart.") \
+    KEY(mechanism, ENUM, "brokers.catalyst.mechanism", "plain", "Kafka: the mechanism of SASL. SCRAM with Kafka 4 needs librdkafka 2.6.1.", .choices = CONFIG_CHOICES("plain", "scram-sha-256", "scram-sha-512", "oauthbearer")) \
     KEY(ca, STRING, "brokers.catalyst.ca", NULL, "Kafka: PEM file of the authorities for kafka+tls://; default: service.network.tls.ca, else the system's.") \
     KEY(certificate, STRING, "brokers.catalyst.certificate", NULL, "Kafka: PEM file of a certificate, if the brokers ask for one.") \
     KEY(key, STRING, "brokers.catalyst.key", NULL, "Kafka: PEM file of its private key.") \
@@ -30,11 +32,14 @@ const char *runtime_second_broker_url(void)
 
 struct kafka_settings runtime_kafka_settings(const char *url)
 {
-    static const char *const mechanisms[] = {"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"};
+    static const char *const mechanisms[] = {"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512",
+                                             "OAUTHBEARER"};
     return (struct kafka_settings){.url = kafka_is_url(url)                 ? url
                                           : kafka_is_url(config.second_url) ? config.second_url
                                                                             : NULL,
                                    .topics = config.topics,
+                                   .streams = config.streams,
+                                   .group_prefix = or_null(config.group_prefix),
                                    .retired_types = config.retired_types,
                                    .properties = config.properties,
                                    .dead_letters =

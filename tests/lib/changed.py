@@ -41,6 +41,7 @@ TESTS_OF = {
     r"chassis/(access/|auth/|verifier/|runtime/(access|trust))": r"^access/|draco_identity|compat/trust",
     r"chassis/(broker/|runtime/(brokers|consumers|kafka|plugins|urls))":
         r"^kafka/|catalyst_(consumers|engine_faults)|sql_outbox|example_shop",
+    r"chassis/kafka/": r"^kafka/|catalyst.engine|debezium",
     r"chassis/(metrics|trace|otlp)/": r"tracing|unit/metrics|^console/(monitoring|alerts)",
     r"chassis/device/": r"device|sensor",
     r"chassis/(runtime/)?(extension|fetch)": r"^draco/|e2e/fetch",

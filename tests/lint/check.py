@@ -35,7 +35,7 @@ OUTSIDE = {
     r"lmdb\.h": r"chassis/store/lmdb\w*\.[ch]$",
     r"raft(/|\.h)": r"chassis/consensus/",
     r"grpc/": r"chassis/rpc/grpc/",
-    r"openssl/": r"chassis/(auth/|cache/redis/|net/tls\.c$)",
+    r"openssl/": r"chassis/(auth/|cache/redis/|net/tls\.c$|kafka/handshake\.c$)",
     r"hiredis": r"chassis/cache/redis/",
     r"sqlite3\.h": r"chassis/(sql/engines|testing/kit)/sqlite",
     r"sodium\.h|jwt\.h": r"examples/realworld/conduit\.c$",
@@ -43,8 +43,7 @@ OUTSIDE = {
     r"jansson\.h": r"tests/",
     r"llhttp\.h": r"chassis/http/http1/request\.c$",
     r"nats/nats\.h": r"services/catalyst/engines/nats\w*\.[ch]",
-    r"librdkafka/rdkafka\.h": r"services/(catalyst/engines/kafka\w*\.[ch]|drasi/kafka/client\.c$)"
-                              r"|chassis/broker/kafka/client\.h$",
+    r"librdkafka/rdkafka\.h": r"services/catalyst/engines/kafka\w*\.[ch]|chassis/kafka/connection\.h$",
     r"mysql\.h|mariadb_rpl\.h": r"services/drasi/mysql/connection\.c$",
     r"mosquitto\.h": r"chassis/mqtt/client\.c$",
     r"curl/": r"chassis/fetch/",

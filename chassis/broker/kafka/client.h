@@ -1,19 +1,16 @@
-/* A client of librdkafka with the service's address, TLS and login, and why it fails.
+/* A connection to Kafka with the service's settings, and where its log goes.
  *
  * Threads: any.
  */
 #ifndef CHASSIS_BROKER_KAFKA_CLIENT_H
 #define CHASSIS_BROKER_KAFKA_CLIENT_H
 
-#include <librdkafka/rdkafka.h>
-#include <pthread.h>
 #include <stdatomic.h>
 
 #include "broker/kafka/settings.h"
+#include "kafka/connection.h"
 
 #define KAFKA_SESSION_MS "30000" /* of a silent member; the ack wait of Catalyst's groups */
-
-enum { KAFKA_TEXT_SIZE = 512 };
 
 /* What all parts of one broker share. It is constant. */
 struct kafka_context {
@@ -34,32 +31,19 @@ struct kafka_context {
     } while (0)
 
 struct kafka_client {
-    rd_kafka_t *rk;
+    struct kafka_connection *connection;
+    rd_kafka_t *rk; /* of the connection */
     const struct kafka_context *context;
-    void *owner;
     /* Whether a line about a reset offset reports no gap. May be NULL; runs in the polls. */
     bool (*excuses_reset)(void *owner, const char *text);
-    pthread_mutex_t mutex; /* guards the fields below */
-    uint64_t login_failed_ns, renewed_ns;
-    char failure[KAFKA_TEXT_SIZE]; /* of the last connection */
 };
 
-/* Takes `conf`, which has the callbacks. Their opaque is the client. `properties` has names and
+/* Takes `conf`, which has the callbacks. Their opaque is the connection. `properties` has names and
  * values in turn, up to a NULL name. Those of the settings win over them. */
 int kafka_client_open(const struct kafka_context *context, rd_kafka_type_t type,
                       rd_kafka_conf_t *conf, const char *const *properties, void *owner,
                       struct kafka_client **ret_client, struct chassis_error *err);
 /* Waits up to `wait_ms`. After that the client's threads end on their own. */
 void kafka_client_close(struct kafka_client *client, uint64_t wait_ms);
-/* Reads the password again from time to time, if a login has failed lately. */
-void kafka_client_renew_login(struct kafka_client *client);
-/* Writes the last failure of a connection, or else the text of `error`. */
-void kafka_client_explain(struct kafka_client *client, rd_kafka_resp_err_t error,
-                          char out[KAFKA_TEXT_SIZE]);
-void kafka_client_forget_failure(struct kafka_client *client);
-
-/* Starts a thread in which all signals are blocked. */
-int kafka_thread_start(const char *name, void *(*run)(void *data), void *data,
-                       pthread_t *ret_thread, struct chassis_error *err);
 
 #endif

@@ -30,6 +30,13 @@ struct kafka_group *kafka_group_new(const struct kafka_context *context, const c
     g->context = context;
     g->topic = chassis_base_strdup(topic);
     g->name = name != NULL ? chassis_base_strdup(name) : NULL;
+    if (name != NULL) {
+        const char *prefix = context->settings.group_prefix;
+        struct chassis_buf id = {0};
+        chassis_buf_printf(&id, "%s%s", prefix != NULL ? prefix : "", name);
+        g->id = chassis_base_strdup((const char *)id.data);
+        chassis_buf_fini(&id);
+    }
     struct chassis_view type = kafka_find_plain_type(&context->settings, topic);
     if (type.len != 0) {
         g->plain_type = memcpy(chassis_base_zalloc(type.len + 1), type.data, type.len);
@@ -59,6 +66,7 @@ void kafka_group_unref(struct kafka_group *g)
     close(g->wake_fd);
     free(g->topic);
     free(g->name);
+    free(g->id);
     free(g->plain_type);
     free(g);
 }
@@ -468,10 +476,12 @@ static void explain_other_topic(struct kafka_group *g, const char *other, struct
         is_empty = is_empty && kafka_monitor_get_end(g->monitor, g->topic, i) == 0;
     }
     if (is_empty) {
-        kafka_add_problem(why,
-                          "a subscription reads the empty topic '%s', but " KAFKA_KEY
-                          "topics sends its types to '%s': remove its stream, or change the table",
-                          g->topic, other);
+        kafka_add_problem(
+            why,
+            "a subscription reads the empty topic '%s', but " KAFKA_KEY
+            "topics sends its types to '%s': remove its stream, or give the stream that "
+            "topic in " KAFKA_KEY "streams",
+            g->topic, other);
     }
 }
 

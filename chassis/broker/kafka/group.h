@@ -39,6 +39,7 @@ struct kafka_group {
     struct kafka_monitor *monitor;
     struct kafka_producer *producer;
     char *topic, *name; /* `name` is NULL without a group */
+    char *id;           /* the name in Kafka, with the prefix; NULL too */
     char *plain_type;   /* for records that are no CloudEvents, or NULL */
     int wake_fd;        /* an eventfd on which the member's thread waits */
     atomic_uint references;

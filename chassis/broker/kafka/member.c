@@ -150,9 +150,9 @@ static void drop_offer(struct member *m)
 /* The protocol is the eager one, so a rebalance revokes all partitions. The cooperative one can lose
  * its assignment, or hang, in the librdkafka of Debian 12. */
 static void on_rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t change,
-                         rd_kafka_topic_partition_list_t *partitions, void *client)
+                         rd_kafka_topic_partition_list_t *partitions, void *connection)
 {
-    struct member *m = ((struct kafka_client *)client)->owner;
+    struct member *m = kafka_connection_get_owner(connection);
     drop_offer(m);
     release_partitions(m);
     if (change == RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS && !m->leaving) {
@@ -173,9 +173,8 @@ static int prepare_offer(struct member *m, struct chassis_error *err)
 {
     struct kafka_group *g = m->group;
     CHASSIS_TRY(find_origin(m, err));
-    struct kafka_start start = {.group = g->name,
-                                .origin = m->origin,
-                                .retired_types = &g->context->settings.retired_types};
+    struct kafka_start start = {
+        .group = g->id, .origin = m->origin, .retired_types = &g->context->settings.retired_types};
     kafka_filters_init(&start.wanted);
     kafka_filters_merge(&start.wanted, chassis_buf_view(&m->own.text), NULL);
     pthread_mutex_lock(&g->mutex);
@@ -320,8 +319,8 @@ static void run_tick(struct member *m, uint64_t now_ns)
     (void)find_origin(m, NULL); /* long before the group has assigned its partitions */
     rd_kafka_poll(m->prober->rk, 0);
     kafka_fetcher_check(&m->fetcher, now_ns);
-    kafka_client_renew_login(m->client);
-    kafka_client_renew_login(m->prober);
+    kafka_connection_renew_login(m->client->connection);
+    kafka_connection_renew_login(m->prober->connection);
     set_gauges(m, kafka_fetcher_count_lag(&m->fetcher), (int64_t)m->fetcher.n_sources);
     kafka_group_review(m->group, now_ns);
     report_problems(m, now_ns);
@@ -378,7 +377,7 @@ static int open_client(struct member *m, struct chassis_error *err)
     chassis_buf_fini(&word);
     /* clang-format off */
     const char *const properties[] = {
-        "group.id", g->name,
+        "group.id", g->id,
         "client.id", g->name != NULL ? (const char *)id.data : NULL,
         "enable.auto.commit", "false",
         "enable.auto.offset.store", "false",

@@ -104,10 +104,10 @@ static bool ask_for_topics(struct kafka_monitor *m)
     rd_kafka_poll(m->client->rk, 0); /* its log has the cause of a failure */
     pthread_mutex_lock(&m->mutex);
     m->failures = error != 0 ? m->failures + 1 : 0;
-    if (error != 0) {
-        kafka_client_explain(m->client, error, m->failure);
-    } else {
-        kafka_client_forget_failure(m->client);
+    if (error == 0) {
+        kafka_connection_forget_failure(m->client->connection);
+    } else if (!kafka_connection_get_failure(m->client->connection, m->failure)) {
+        snprintf(m->failure, sizeof m->failure, "%s", rd_kafka_err2str(error));
     }
     if (error == 0 || m->failures > FAILURES_TOLERATED) {
         set_connected(m, error == 0);
@@ -174,7 +174,7 @@ static void *run_monitor(void *data)
     struct kafka_monitor *m = data;
     for (bool answered = false; await_next_round(m, answered);) {
         answered = ask_for_topics(m);
-        kafka_client_renew_login(m->client);
+        kafka_connection_renew_login(m->client->connection);
         if (answered) {
             ask_for_ends(m);
         }

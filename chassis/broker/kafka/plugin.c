@@ -295,5 +295,16 @@ static int open_broker(const struct kafka_host *host, const struct kafka_setting
     return 0;
 }
 
+static int open_broker_1(const struct kafka_host *host, const struct kafka_settings *shorter,
+                         const struct chassis_broker_options *options,
+                         struct chassis_broker **ret_broker, struct chassis_error *err)
+{
+    struct kafka_settings settings = {0};
+    memcpy(&settings, shorter, offsetof(struct kafka_settings, reloaded));
+    return open_broker(host, &settings, options, ret_broker, err);
+}
+
 __attribute__((visibility("default"))) extern const struct kafka_plugin chassis_kafka_plugin_1;
-const struct kafka_plugin chassis_kafka_plugin_1 = {open_broker, gather_subscriptions};
+const struct kafka_plugin chassis_kafka_plugin_1 = {open_broker_1, gather_subscriptions};
+__attribute__((visibility("default"))) extern const struct kafka_plugin chassis_kafka_plugin_2;
+const struct kafka_plugin chassis_kafka_plugin_2 = {open_broker, gather_subscriptions};

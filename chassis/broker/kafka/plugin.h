@@ -12,9 +12,12 @@
 #include <chassis/metrics.h>
 #include <chassis/plugin/broker.h>
 
+#include "kafka/certificate.h"
+
 #define KAFKA_PLUGIN_FILE "broker-kafka.so"
-/* The number changes with this file, and with the structs of <chassis/plugin/broker.h>. */
-#define KAFKA_PLUGIN_SYMBOL "chassis_kafka_plugin_1"
+/* The number changes with this file, and with the structs of <chassis/plugin/broker.h>. The plugin
+ * keeps the earlier symbols, for services that were built against earlier releases. */
+#define KAFKA_PLUGIN_SYMBOL "chassis_kafka_plugin_2"
 
 /* The keys brokers.catalyst.…; a text that is not set is NULL. */
 struct kafka_settings {
@@ -26,6 +29,10 @@ struct kafka_settings {
     int (*read_secret)(void *data, const char *name, struct chassis_buf *ret_secret,
                        struct chassis_error *err);
     void *data;
+    /* The settings of chassis_kafka_plugin_1 end here. */
+    struct kafka_certificate reloaded;
+    struct chassis_config_list streams;
+    const char *group_prefix;
 };
 
 struct kafka_handler; /* a handler of the service, with its metrics */

@@ -119,9 +119,9 @@ static void fail_outgoing(struct kafka_producer *p, struct outgoing *o, int stat
     report_outgoing(p->context->host, o, status, why.text);
 }
 
-static void on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *client)
+static void on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *connection)
 {
-    struct kafka_producer *p = ((struct kafka_client *)client)->owner;
+    struct kafka_producer *p = kafka_connection_get_owner(connection);
     struct outgoing *o = message->_private;
     o->answer = message->err;
     *p->answered_end = o;
@@ -191,7 +191,7 @@ static void poll_client(struct chassis_task *task)
         return;
     }
     report_answers(p, client->rk);
-    kafka_client_renew_login(client);
+    kafka_connection_renew_login(client->connection);
     if (rd_kafka_fatal_error(client->rk, cause, sizeof cause) != 0) {
         kafka_log(p->context->host, WARN, "the producer has failed, and is replaced",
                   chassis_f_str("text", cause));
@@ -344,9 +344,9 @@ static void explain_waiting(struct kafka_producer *p, uint64_t now_ns, struct ch
         p->events != 0 ? chassis_list_entry(p->waiting.next, struct outgoing, link) : NULL;
     if (o != NULL && now_ns > o->sent_ns + STUCK_MS * CHASSIS_NS_PER_MS) {
         snprintf(topic, sizeof topic, "%s", o->topic);
-        kafka_client_explain(p->client, RD_KAFKA_RESP_ERR__TIMED_OUT, cause);
+        (void)kafka_connection_get_failure(p->client->connection, cause);
     } else if (p->client != NULL && o == NULL) {
-        kafka_client_forget_failure(p->client);
+        kafka_connection_forget_failure(p->client->connection);
     }
     pthread_mutex_unlock(&p->mutex);
     if (topic[0] == '\0') {
@@ -354,7 +354,7 @@ static void explain_waiting(struct kafka_producer *p, uint64_t now_ns, struct ch
     }
     kafka_monitor_watch(p->monitor, topic, false);
     if (!kafka_monitor_explain_topic(p->monitor, topic, why) &&
-        !kafka_monitor_explain_replicas(p->monitor, topic, why)) {
+        !kafka_monitor_explain_replicas(p->monitor, topic, why) && cause[0] != '\0') {
         kafka_add_problem(why, "%s", cause);
     }
     kafka_add_problem(why, "published events wait for the topic '%s'", topic);

@@ -173,6 +173,38 @@ static void check_table(const struct chassis_config_list *table, struct chassis_
     }
 }
 
+/* The topic of the first rule for that stream, or NULL. */
+static const char *find_stream_topic(const struct chassis_config_list *streams,
+                                     struct chassis_view stream)
+{
+    for (size_t i = 0; i < streams->n; i++) {
+        const char *rule = streams->items[i];
+        if (strncmp(rule, (const char *)stream.data, stream.len) == 0 && rule[stream.len] == '=') {
+            return rule + stream.len + 1;
+        }
+    }
+    return NULL;
+}
+
+static void check_streams(const struct chassis_config_list *streams, struct chassis_buf *problems)
+{
+    for (size_t i = 0; i < streams->n; i++) {
+        const char *rule = streams->items[i], *why = NULL;
+        size_t len = strcspn(rule, "=*> ");
+        if (len == 0 || rule[len] != '=') {
+            why = "write STREAM=TOPIC, such as orders=prod.orders";
+        } else if (!is_topic(rule + len + 1)) {
+            why = TOPIC_RULE;
+        } else if (strcmp(find_stream_topic(streams, chassis_view(rule, len)), rule + len + 1) !=
+                   0) {
+            why = "an earlier rule gives that stream another topic";
+        }
+        if (why != NULL) {
+            chassis_buf_printf(problems, KAFKA_KEY "streams: '%s': %s\n", rule, why);
+        }
+    }
+}
+
 struct chassis_view kafka_find_plain_type(const struct kafka_settings *s, const char *topic)
 {
     for (size_t i = 0; i < s->topics.n; i++) {
@@ -212,6 +244,9 @@ static int refuse_two_topics(struct kafka_types types, const char *a, const char
 int kafka_choose_topic(const struct kafka_settings *s, const char *stream, struct kafka_types types,
                        const char **ret_topic, struct chassis_error *err)
 {
+    const char *renamed =
+        stream != NULL ? find_stream_topic(&s->streams, chassis_view_str(stream)) : NULL;
+    stream = renamed != NULL ? renamed : stream;
     if (stream != NULL && !is_topic(stream)) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "stream '%s': " TOPIC_RULE, stream);
     }
@@ -320,7 +355,14 @@ void kafka_settings_check(const struct kafka_settings *s, const char *url_key,
         chassis_buf_printf(problems, KAFKA_KEY "dead_letters: '%s': " TOPIC_RULE "\n",
                            s->dead_letters);
     }
-    if ((s->user == NULL) != (s->password_secret == NULL)) {
+    check_streams(&s->streams, problems);
+    if (s->mechanism != NULL && strcmp(s->mechanism, "OAUTHBEARER") == 0) {
+        if (s->user != NULL || s->password_secret == NULL) {
+            chassis_buf_append_str(problems,
+                                   KAFKA_KEY "mechanism: oauthbearer needs password_secret, for "
+                                             "the token, and no user\n");
+        }
+    } else if ((s->user == NULL) != (s->password_secret == NULL)) {
         chassis_buf_append_str(problems,
                                KAFKA_KEY "user: user and password_secret belong together\n");
     }

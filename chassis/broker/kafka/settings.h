@@ -38,7 +38,7 @@ struct chassis_view kafka_find_plain_type(const struct kafka_settings *s, const 
 /* The topic to which a rule sends all these types, if no rule sends any of them to `topic`; else NULL. */
 const char *kafka_find_other_topic(const struct kafka_settings *s, const char *topic,
                                    struct kafka_types types);
-/* The topic that has these types: `stream` if that is not NULL, else the one that the table names. */
+/* The topic that has these types: that of `stream` if it is not NULL, else the one in the table. */
 int kafka_choose_topic(const struct kafka_settings *s, const char *stream, struct kafka_types types,
                        const char **ret_topic, struct chassis_error *err);
 

@@ -40,8 +40,8 @@ enum { NAMED_MAX = 5 }; /* streams in the text of the check */
     KEY(kafka_certificate, STRING, "catalyst.engines.kafka.tls.certificate", NULL, "PEM file of Catalyst's certificate, if the brokers ask for one.") \
     KEY(kafka_key, STRING, "catalyst.engines.kafka.tls.key", NULL, "PEM file of its private key.") \
     KEY(kafka_user, STRING, "catalyst.engines.kafka.user", NULL, "User to log in as, by SASL.") \
-    KEY(kafka_password, STRING, "catalyst.engines.kafka.password-secret", NULL, "Name of the secret with that user's password.") \
-    KEY(kafka_mechanism, ENUM, "catalyst.engines.kafka.mechanism", "plain", "SASL mechanism.", .choices = CONFIG_CHOICES("plain", "scram-sha-256", "scram-sha-512"))
+    KEY(kafka_password, STRING, "catalyst.engines.kafka.password-secret", NULL, "Name of the secret with that user's password, or with the token for oauthbearer.") \
+    KEY(kafka_mechanism, ENUM, "catalyst.engines.kafka.mechanism", "plain", "SASL mechanism.", .choices = CONFIG_CHOICES("plain", "scram-sha-256", "scram-sha-512", "oauthbearer"))
 /* clang-format on */
 CONFIG_KEYS(config, KEYS);
 
@@ -59,7 +59,8 @@ static const char *set(const char *value)
 /* What the keys say about engine `i`. */
 static struct cat_engine_plugin_options configured(unsigned i)
 {
-    static const char *const mechanisms[] = {"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"};
+    static const char *const mechanisms[] = {"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512",
+                                             "OAUTHBEARER"};
     const struct cat_engine_plugin_options all[CAT_ENGINES_MAX] = {
         {.url = set(config.nats_url),
          .replicas = (unsigned)config.nats_replicas,
@@ -87,6 +88,11 @@ static const char *mistake_in(const struct cat_engine_plugin_options *o)
     const struct cat_engine_login *l = &o->login;
     if ((l->certificate == NULL) != (l->key == NULL)) {
         return "tls.certificate and tls.key belong together";
+    }
+    if (l->mechanism != NULL && strcmp(l->mechanism, "OAUTHBEARER") == 0) {
+        return l->user != NULL || l->password_secret == NULL
+                   ? "oauthbearer needs password-secret, for the token, and no user"
+                   : NULL;
     }
     if ((l->user == NULL) != (l->password_secret == NULL)) {
         return "user and password-secret belong together";

@@ -6,13 +6,12 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/assert.h"
 #include "catalyst/engines/kafka_client.h"
 #include "catalyst/engines/kafka_topic.h"
 
-enum { DESTROY_S = 5 };
+enum { CLOSE_MS = 5000 };
 enum { PEEK_MS = 2000 }; /* short timeout: an offset may have no message */
 /* The library fetches ahead for a reader until it has this many KiB or messages. */
 #define AHEAD_KIB      "2048"
@@ -24,12 +23,13 @@ enum { AHEAD_WEIGHT = 1 << 20, MESSAGE_WEIGHT = 256, DRY_MS = 20 }; /* see next_
 #define POSITION_HEADER "draft-position"
 
 struct cat_backend {
-    struct kafka_clients clients;
-    struct chassis_logger *log;
-    rd_kafka_t *consumer;              /* the manager's and the checker's */
-    rd_kafka_t *producer;              /* the storer's; NULL = to be made */
-    pthread_t answers;                 /* takes the producer's delivery reports */
-    atomic_bool stopping, login_stale; /* login_stale: the producer's password */
+    const struct cat_engine_plugin_options *options;
+    struct kafka_certificate certificate;
+    struct kafka_connection *reading, *writing;
+    rd_kafka_t *consumer; /* of `reading`: the manager's and the checker's */
+    rd_kafka_t *producer; /* of `writing`: the storer's; NULL = to be made */
+    pthread_t answers;    /* takes the producer's delivery reports */
+    atomic_bool stopping;
     int64_t false_offset;              /* see on_delivery */
 };
 
@@ -45,7 +45,7 @@ struct cat_backend_stream {
 static int failed(struct cat_backend_stream *stream, rd_kafka_resp_err_t error,
                   struct chassis_error *err, const char *what)
 {
-    return cat_kafka_failed(&stream->backend->clients, error, err, what, stream->name);
+    return cat_kafka_failed(stream->backend->reading, error, err, what, stream->name);
 }
 
 /* ---- connection ---- */
@@ -54,7 +54,7 @@ static int failed(struct cat_backend_stream *stream, rd_kafka_resp_err_t error,
  * such a batch from a negative number on, so its later ones look as if they had offsets. */
 static void on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
 {
-    struct cat_backend *backend = chassis_container_of(opaque, struct cat_backend, clients);
+    struct cat_backend *backend = kafka_connection_get_owner(opaque);
     if (message->err != 0) {
         cat_remote_failed(message->_private, cat_kafka_status(message->err),
                           rd_kafka_err2str(message->err));
@@ -70,31 +70,44 @@ static void *take_answers(void *data)
     struct cat_backend *backend = data;
     while (!atomic_load(&backend->stopping)) {
         rd_kafka_poll(backend->producer, 100);
-        if (atomic_exchange(&backend->login_stale, false)) {
-            cat_kafka_client_renew_login(&backend->clients, backend->producer);
-        }
+        kafka_connection_renew_login(backend->writing);
     }
     return NULL;
 }
 
+static void close_connection(struct cat_backend *backend, struct kafka_connection *connection)
+{
+    if (!kafka_connection_close(connection, CLOSE_MS)) {
+        chassis_log_warn(backend->options->log,
+                         "the client of Kafka does not end, and is left behind");
+    }
+}
+
 static int producer_start(struct cat_backend *backend, struct chassis_error *err)
 {
-    static const struct kafka_setting settings[] = {
-        {"enable.idempotence", "true"},        {"linger.ms", "0"},
-        {"delivery.timeout.ms", "10000"},      {"message.max.bytes", KAFKA_MESSAGE_BYTES_MAX},
-        {"allow.auto.create.topics", "false"}, {NULL, NULL},
-    };
-    backend->producer = cat_kafka_client_new(&backend->clients, settings, on_delivery, err);
-    if (backend->producer == NULL) {
-        return err->code;
-    }
+    /* clang-format off */
+    static const char *const properties[] = {
+        "enable.idempotence", "true",
+        "linger.ms", "0",
+        "delivery.timeout.ms", "10000",
+        "message.max.bytes", KAFKA_MESSAGE_BYTES_MAX,
+        NULL};
+    /* clang-format on */
+    struct kafka_connection_options options = {.type = RD_KAFKA_PRODUCER,
+                                               .conf = rd_kafka_conf_new(),
+                                               .properties = properties,
+                                               .owner = backend};
+    rd_kafka_conf_set_dr_msg_cb(options.conf, on_delivery);
+    CHASSIS_TRY(
+        cat_kafka_connect(backend->options, backend->certificate, options, &backend->writing, err));
+    backend->producer = kafka_connection_get_client(backend->writing);
     backend->false_offset = -1;
     atomic_store(&backend->stopping, false);
     if (pthread_create(&backend->answers, NULL, take_answers, backend) != 0) {
-        rd_kafka_destroy(backend->producer);
+        close_connection(backend, backend->writing);
         backend->producer = NULL;
         return chassis_error_set(err, CHASSIS_UNAVAILABLE, "no thread for the answers of '%s'",
-                                 backend->clients.options->url);
+                                 backend->options->url);
     }
     return 0;
 }
@@ -110,64 +123,44 @@ static void producer_stop(struct cat_backend *backend)
     do {
         rd_kafka_purge(backend->producer, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
     } while (rd_kafka_flush(backend->producer, PEEK_MS) != 0);
-    rd_kafka_destroy(backend->producer);
+    close_connection(backend, backend->writing);
     backend->producer = NULL;
-}
-
-static void *destroy_client(void *client)
-{
-    rd_kafka_destroy(client);
-    return NULL;
-}
-
-/* librdkafka can wait for ever here if a topic that the consumer has read was just deleted. */
-static bool destroy_in_time(rd_kafka_t *consumer)
-{
-    pthread_t thread;
-    struct timespec until;
-    if (pthread_create(&thread, NULL, destroy_client, consumer) != 0) {
-        return false;
-    }
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += DESTROY_S;
-    if (pthread_timedjoin_np(thread, NULL, &until) != 0) {
-        pthread_detach(thread);
-        return false;
-    }
-    return true;
 }
 
 static void backend_disconnect(struct cat_backend *backend)
 {
     producer_stop(backend);
-    if (backend->consumer != NULL && !destroy_in_time(backend->consumer)) {
-        chassis_log_warn(backend->clients.log,
-                         "the client of Kafka does not end, and is left behind");
-        return; /* its threads still use `clients` */
+    if (backend->reading != NULL) {
+        close_connection(backend, backend->reading);
     }
-    pthread_mutex_destroy(&backend->clients.lock);
+    kafka_certificate_close(&backend->certificate);
     free(backend);
 }
 
 static int backend_connect(const struct cat_engine_plugin_options *options,
                            struct cat_backend **ret_backend, struct chassis_error *err)
 {
-    static const struct kafka_setting settings[] = {
-        {"enable.auto.commit", "false"},
-        {"auto.offset.reset", "error"},
-        {"group.id", "catalyst"},
-        {"fetch.wait.max.ms", "20"},
-        {"queued.max.messages.kbytes", AHEAD_KIB},
-        {"queued.min.messages", AHEAD_MESSAGES},
-        {NULL, NULL},
-    };
+    /* clang-format off */
+    static const char *const properties[] = {
+        "enable.auto.commit", "false",
+        "auto.offset.reset", "error",
+        "group.id", "catalyst",
+        "fetch.wait.max.ms", "20",
+        "queued.max.messages.kbytes", AHEAD_KIB,
+        "queued.min.messages", AHEAD_MESSAGES,
+        NULL};
+    /* clang-format on */
+    struct kafka_connection_options consumer = {.type = RD_KAFKA_CONSUMER,
+                                                .properties = properties};
     struct cat_backend *backend = chassis_base_zalloc(sizeof *backend);
-    backend->clients.options = options;
-    backend->clients.log = options->log;
-    pthread_mutex_init(&backend->clients.lock, NULL);
-    backend->log = options->log;
-    backend->consumer = cat_kafka_client_new(&backend->clients, settings, NULL, err);
-    int rc = backend->consumer != NULL ? producer_start(backend, err) : err->code;
+    backend->options = options;
+    backend->certificate =
+        kafka_certificate_open(options->login.certificate, options->login.key, options->log);
+    int rc = cat_kafka_connect(options, backend->certificate, consumer, &backend->reading, err);
+    if (rc == 0) {
+        backend->consumer = kafka_connection_get_client(backend->reading);
+        rc = producer_start(backend, err);
+    }
     if (rc != 0) {
         backend_disconnect(backend);
         return rc;
@@ -176,14 +169,11 @@ static int backend_connect(const struct cat_engine_plugin_options *options,
     return 0;
 }
 
-/* Takes the consumer's error events off their queue. After a failure the password may be new. */
-static void tend(struct cat_backend *backend, bool after_failure)
+/* Takes the consumer's error events off their queue, and renews its login. */
+static void tend(struct cat_backend *backend)
 {
     rd_kafka_poll(backend->consumer, 0);
-    if (after_failure) {
-        cat_kafka_client_renew_login(&backend->clients, backend->consumer);
-        atomic_store(&backend->login_stale, true);
-    }
+    kafka_connection_renew_login(backend->reading);
 }
 
 /* ---- streams ---- */
@@ -288,11 +278,11 @@ static int backend_open(struct cat_backend *backend, const char *name,
     struct cat_backend_stream *stream = chassis_base_zalloc(sizeof *stream);
     stream->backend = backend;
     rd_kafka_resp_err_t error =
-        cat_kafka_topic_open(backend->consumer, name, backend->clients.options, stream->name);
+        cat_kafka_topic_open(backend->consumer, name, backend->options, stream->name);
     int rc = error != 0 ? failed(stream, error, err, "open topic")
                         : backend_bounds(stream, ret_state, err);
     if (rc != 0) {
-        tend(backend, true);
+        tend(backend);
         free(stream);
         return error == RD_KAFKA_RESP_ERR__TRANSPORT ? CHASSIS_DEADLINE_EXCEEDED : rc;
     }
@@ -328,7 +318,7 @@ static int backend_ping(struct cat_backend_stream *stream, struct chassis_error 
     int64_t end;
     rd_kafka_resp_err_t error = cat_kafka_topic_offset(
         stream->backend->consumer, stream->name, RD_KAFKA_OFFSET_END, CAT_REMOTE_CHECK_MS, &end);
-    tend(stream->backend, error != 0);
+    tend(stream->backend);
     if (error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART ||
         error == RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND, "Kafka has no topic '%s'", stream->name);
@@ -363,7 +353,7 @@ static int backend_prepare(struct cat_backend_stream *stream, const struct cat_a
     struct cat_backend *backend = stream->backend;
     if (backend->producer != NULL &&
         rd_kafka_fatal_error(backend->producer, why, sizeof why) != 0) {
-        chassis_log_warn(backend->log, "Kafka's producer has given up and is replaced",
+        chassis_log_warn(backend->options->log, "Kafka's producer has given up and is replaced",
                          chassis_f_str("error", why));
         producer_stop(backend);
     }

@@ -1,6 +1,5 @@
 #include "catalyst/engines/kafka_client.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -27,50 +26,27 @@ int cat_kafka_status(rd_kafka_resp_err_t error)
     }
 }
 
-int cat_kafka_failed(struct kafka_clients *clients, rd_kafka_resp_err_t error,
+int cat_kafka_failed(struct kafka_connection *connection, rd_kafka_resp_err_t error,
                      struct chassis_error *err, const char *what, const char *name)
 {
     bool unreached = error == RD_KAFKA_RESP_ERR__TRANSPORT ||
                      error == RD_KAFKA_RESP_ERR__TIMED_OUT ||
                      error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
-    pthread_mutex_lock(&clients->lock);
-    const char *trouble = unreached ? clients->trouble : "";
-    int rc = chassis_error_set(err, cat_kafka_status(error), "%s '%s': %s%s%s", what, name,
-                               rd_kafka_err2str(error),
-                               trouble[0] != '\0' ? "; the last failure: " : "", trouble);
-    pthread_mutex_unlock(&clients->lock);
-    return rc;
+    char failure[KAFKA_TEXT_SIZE] = "";
+    bool has_failure = unreached && kafka_connection_get_failure(connection, failure);
+    return chassis_error_set(err, cat_kafka_status(error), "%s '%s': %s%s%s", what, name,
+                             rd_kafka_err2str(error), has_failure ? "; the last failure: " : "",
+                             failure);
 }
 
-/* Before 2.6.1 the library repeats its nonce, which Kafka 4 reports as invalid credentials. */
-static const char *scram_advice(const char *failure)
+/* On the library's threads. The logger is that of a module, so it outlives them. */
+static void on_log(void *logger, int level, const char *facility, const char *text)
 {
-    bool likely = rd_kafka_version() < 0x02060100 &&
-                  strstr(failure, "SASL authentication error") != NULL &&
-                  strstr(failure, "SCRAM") != NULL;
-    return likely ? "SCRAM with Kafka 4 needs librdkafka 2.6.1, and this one is older: " : "";
-}
-
-/* On the library's threads. */
-static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text)
-{
-    struct kafka_clients *clients = rd_kafka_opaque(rk);
-    char explained[1024];
-    if (strcmp(facility, "FAIL") == 0) {
-        snprintf(explained, sizeof explained, "%s%s", scram_advice(text), text);
-        text = explained;
-        pthread_mutex_lock(&clients->lock);
-        snprintf(clients->trouble, sizeof clients->trouble, "%.*s",
-                 (int)sizeof clients->trouble - 1, text);
-        pthread_mutex_unlock(&clients->lock);
+    struct chassis_logger *log = logger;
+    if (level <= LOG_ERR) {
+        chassis_log_warn(log, "librdkafka", chassis_f_str("facility", facility),
+                         chassis_f_str("text", text));
     }
-    chassis_log_at(clients->log, level <= LOG_ERR ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG,
-                   "librdkafka", chassis_f_str("facility", facility), chassis_f_str("text", text));
-}
-
-/* The library has logged the cause already. Without this callback it would do so again. */
-static void on_error(rd_kafka_t *rk, int error, const char *text, void *opaque)
-{
 }
 
 /* The list without its schemes, to be freed. `tls` is set if one of them asks for it. */
@@ -95,84 +71,36 @@ static char *servers_of(const char *urls, bool *tls)
     return servers;
 }
 
-static bool set_all(rd_kafka_conf_t *conf, const struct kafka_setting *s, char why[256])
+static int read_password(void *data, struct chassis_buf *ret_password, struct chassis_error *err)
 {
-    for (; s->name != NULL; s++) {
-        if (s->value != NULL &&
-            rd_kafka_conf_set(conf, s->name, s->value, why, 256) != RD_KAFKA_CONF_OK) {
-            return false;
-        }
+    const struct cat_engine_login *login = data;
+    if (login->secret(login->secret_data, login->password_secret, ret_password, err) != 0) {
+        return err->code = CHASSIS_FAILED_PRECONDITION;
     }
-    return true;
+    return 0;
 }
 
-static bool set_access(rd_kafka_conf_t *conf, const struct cat_engine_plugin_options *options,
-                       const char *password, char why[256])
+int cat_kafka_connect(const struct cat_engine_plugin_options *engine,
+                      struct kafka_certificate certificate, struct kafka_connection_options options,
+                      struct kafka_connection **ret_connection, struct chassis_error *err)
 {
-    static const char *const protocols[2][2] = {{"plaintext", "sasl_plaintext"},
-                                                {"ssl", "sasl_ssl"}};
-    const struct cat_engine_login *login = &options->login;
-    bool tls = login->ca != NULL || login->certificate != NULL, sasl = login->user != NULL;
-    char *servers = servers_of(options->url, &tls);
-    const struct kafka_setting settings[] = {
-        {"bootstrap.servers", servers},
-        {"security.protocol", protocols[tls][sasl]},
-        {"ssl.endpoint.identification.algorithm", tls ? "https" : NULL},
-        {"ssl.ca.location", login->ca},
-        {"ssl.certificate.location", login->certificate},
-        {"ssl.key.location", login->key},
-        {"sasl.mechanisms", sasl ? login->mechanism : NULL},
-        {"sasl.username", login->user},
-        {"sasl.password", password},
-        {"log_level", "3"},
-        {NULL, NULL},
-    };
-    bool ok = set_all(conf, settings, why);
+    const struct cat_engine_login *login = &engine->login;
+    bool tls = login->ca != NULL || login->certificate != NULL;
+    char *servers = servers_of(engine->url, &tls);
+    struct kafka_access access = {.servers = servers,
+                                  .tls = tls,
+                                  .ca = login->ca,
+                                  .certificate = login->certificate,
+                                  .key = login->key,
+                                  .reloaded = certificate,
+                                  .mechanism =
+                                      login->password_secret != NULL ? login->mechanism : NULL,
+                                  .user = login->user,
+                                  .read_password = read_password,
+                                  .data = (void *)(uintptr_t)login};
+    options.log = on_log;
+    options.log_data = engine->log;
+    int rc = kafka_connection_open(&access, &options, ret_connection, err);
     free(servers);
-    return ok;
-}
-
-rd_kafka_t *cat_kafka_client_new(
-    struct kafka_clients *clients, const struct kafka_setting *settings,
-    void (*on_delivery)(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque),
-    struct chassis_error *err)
-{
-    const struct cat_engine_plugin_options *options = clients->options;
-    struct chassis_buf password = {0};
-    char why[256];
-    if (cat_remote_secret(&options->login, options->login.password_secret, &password, err) != 0) {
-        err->code = CHASSIS_FAILED_PRECONDITION;
-        return NULL;
-    }
-    rd_kafka_conf_t *conf = rd_kafka_conf_new();
-    rd_kafka_conf_set_opaque(conf, clients);
-    rd_kafka_conf_set_log_cb(conf, on_log);
-    rd_kafka_conf_set_error_cb(conf, on_error);
-    if (on_delivery != NULL) {
-        rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
-    }
-    bool ok =
-        set_access(conf, options, (const char *)password.data, why) && set_all(conf, settings, why);
-    cat_remote_wipe(&password);
-    rd_kafka_type_t type = on_delivery != NULL ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER;
-    rd_kafka_t *rk = ok ? rd_kafka_new(type, conf, why, sizeof why) : NULL;
-    if (rk == NULL) {
-        rd_kafka_conf_destroy(conf);
-        chassis_error_set(err, CHASSIS_CONFIG, "configure a client of '%s': %s", options->url, why);
-    }
-    return rk;
-}
-
-void cat_kafka_client_renew_login(struct kafka_clients *clients, rd_kafka_t *rk)
-{
-    const struct cat_engine_login *login = &clients->options->login;
-    struct chassis_buf password = {0};
-    struct chassis_error err = {0};
-    if (login->user != NULL &&
-        cat_remote_secret(login, login->password_secret, &password, &err) == 0) {
-        rd_kafka_error_t *error =
-            rd_kafka_sasl_set_credentials(rk, login->user, (const char *)password.data);
-        rd_kafka_error_destroy(error);
-    }
-    cat_remote_wipe(&password);
+    return rc;
 }

@@ -3,6 +3,7 @@
 
 #include <chassis/config.h>
 
+#include "auth/identity.h"
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/prng.h"
@@ -21,7 +22,7 @@ __attribute__((used)) static const any_fn for_plugins[] = {
     (any_fn)chassis_error_wrap,        (any_fn)chassis_error_text,
     (any_fn)chassis_log_write,         (any_fn)chassis_os_thread_start,
     (any_fn)chassis_os_thread_stop,    (any_fn)chassis_config_redact_error,
-    (any_fn)chassis_base_random_bytes,
+    (any_fn)chassis_base_random_bytes, (any_fn)chassis_auth_identity_open_own,
 };
 
 int cat_engine_load(const char *directory, struct chassis_view name,

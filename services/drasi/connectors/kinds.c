@@ -144,7 +144,7 @@ static const char *broker_ssl(struct drs_value *v)
 
 static const char *mechanism(struct drs_value *v)
 {
-    return ONE_OF(v, "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512");
+    return ONE_OF(v, "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER");
 }
 
 static const char *snapshots(struct drs_value *v)
@@ -334,6 +334,11 @@ static int validate_debezium(struct drs_value p, struct chassis_error *err)
         wrong = "'topics', 'user' and 'ssl' are for Kafka, not for a 'stream'";
     } else if (has(p, "brokers") && !has(p, "topics")) {
         wrong = "'brokers' needs 'topics'";
+    } else if (has(p, "mechanism") &&
+               chassis_view_is(drs_value_get(p, "mechanism").text, "OAUTHBEARER")) {
+        wrong = has(p, "user") || !has(p, "password") || has(p, "stream")
+                    ? "OAUTHBEARER needs 'brokers', the token as 'password', and no 'user'"
+                    : NULL;
     } else if (has(p, "user") != has(p, "password") || (has(p, "mechanism") && !has(p, "user"))) {
         wrong = "a login needs both 'user' and 'password'";
     }

@@ -8,7 +8,7 @@
 #include "drasi/connectors/connector.h"
 
 /* Raised when a struct that both sides see changes its shape. */
-enum { DRS_PLUGIN_VERSION = 8 };
+enum { DRS_PLUGIN_VERSION = 9 };
 
 /* Each plugin defines it. */
 struct drs_plugin {

@@ -1,15 +1,13 @@
 #include "drasi/kafka/client.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include <librdkafka/rdkafka.h>
-
 #include "base/host_port.h"
 #include "drasi/connectors/plugin.h"
+#include "kafka/connection.h"
 
-enum { FIRST_TRY_MS = 500 };
+enum { FIRST_TRY_MS = 500, CLOSE_MS = 5000 };
 
 static int failure(struct kafka_client *k, rd_kafka_resp_err_t error, const char *topic,
                    struct chassis_error *err)
@@ -19,34 +17,15 @@ static int failure(struct kafka_client *k, rd_kafka_resp_err_t error, const char
                                  rd_kafka_err2str(error));
     }
     /* Without the time that has passed, a failure that repeats is logged once. */
-    pthread_mutex_lock(&k->mutex);
-    const char *after = strstr(k->trouble, " (after ");
-    chassis_error_set(err, CHASSIS_UNAVAILABLE, "Kafka does not answer within %g s: %.*s",
-                      (double)k->connector->options->sources_timeout_ms / 1000,
-                      after != NULL ? (int)(after - k->trouble) : (int)sizeof k->trouble,
-                      k->trouble[0] != '\0' ? k->trouble : rd_kafka_err2str(error));
-    pthread_mutex_unlock(&k->mutex);
-    return CHASSIS_UNAVAILABLE;
-}
-
-/* Before 2.6.1 the library repeats its nonce, which Kafka 4 reports as invalid credentials. */
-static const char *scram_advice(const char *failure)
-{
-    bool likely = rd_kafka_version() < 0x02060100 &&
-                  strstr(failure, "SASL authentication error") != NULL &&
-                  strstr(failure, "SCRAM") != NULL;
-    return likely ? "SCRAM with Kafka 4 needs librdkafka 2.6.1, and this one is older: " : "";
-}
-
-/* On the library's threads. */
-static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text)
-{
-    struct kafka_client *k = rd_kafka_opaque(rk);
-    if (strcmp(facility, "FAIL") == 0) {
-        pthread_mutex_lock(&k->mutex);
-        snprintf(k->trouble, sizeof k->trouble, "%s%s", scram_advice(text), text);
-        pthread_mutex_unlock(&k->mutex);
+    char text[KAFKA_TEXT_SIZE];
+    bool has_failure = kafka_connection_get_failure(k->connection, text);
+    char *after = strstr(text, " (after ");
+    if (after != NULL) {
+        *after = '\0';
     }
+    return chassis_error_set(err, CHASSIS_UNAVAILABLE, "Kafka does not answer within %g s: %s",
+                             (double)k->connector->options->sources_timeout_ms / 1000,
+                             has_failure ? text : rd_kafka_err2str(error));
 }
 
 static int list_brokers(struct drs_connector *c, struct chassis_buf *out, struct chassis_error *err)
@@ -63,52 +42,56 @@ static int list_brokers(struct drs_connector *c, struct chassis_buf *out, struct
     return rc;
 }
 
-static int create(struct kafka_client *k, const char *brokers, const char *user,
-                  const char *password, struct chassis_error *err)
+static int read_password(void *connector, struct chassis_buf *ret_password,
+                         struct chassis_error *err)
 {
-    static const char *const protocols[2][2] = {{"plaintext", "sasl_plaintext"},
-                                                {"ssl", "sasl_ssl"}};
-    const char *mechanism = drs_property(k->connector, "mechanism");
-    bool tls = strcmp(drs_property(k->connector, "ssl"), "verify-full") == 0;
-    bool sasl = user != NULL && user[0] != '\0';
-    const char *settings[][2] = {
-        {"bootstrap.servers", brokers},
-        {"client.id", "drasi"},
-        {"security.protocol", protocols[tls][sasl]},
-        {"ssl.endpoint.identification.algorithm", "https"},
-        {"ssl.ca.location", tls ? k->connector->options->sources_ca : NULL},
-        {"sasl.mechanisms", !sasl                  ? NULL
-                            : mechanism[0] != '\0' ? mechanism
-                                                   : "PLAIN"},
-        {"sasl.username", user},
-        {"sasl.password", password},
-        {"allow.auto.create.topics", "false"},
-        {"auto.commit.enable", "false"},
-        {"enable.auto.offset.store", "false"},
-        {"auto.offset.reset", "error"},
-        {"enable.partition.eof", "true"},
-        {"isolation.level", "read_committed"},
-        {"check.crcs", "true"},
-        {"fetch.wait.max.ms", "100"},
-        {"queued.max.messages.kbytes", "16384"},
-        {"log.thread.name", "false"},
-        {"log_level", "3"},
-    };
-    char why[256] = "";
-    bool good = true;
-    rd_kafka_conf_t *conf = rd_kafka_conf_new();
-    rd_kafka_conf_set_opaque(conf, k);
-    rd_kafka_conf_set_log_cb(conf, on_log);
-    for (size_t i = 0; good && i < sizeof settings / sizeof settings[0]; i++) {
-        const char *value = settings[i][1];
-        good = value == NULL || value[0] == '\0' ||
-               rd_kafka_conf_set(conf, settings[i][0], value, why, sizeof why) == RD_KAFKA_CONF_OK;
+    return drs_property_secret(connector, "password", ret_password, err);
+}
+
+static const char *or_null(const char *text)
+{
+    return text != NULL && text[0] != '\0' ? text : NULL;
+}
+
+static int open_connection(struct kafka_client *k, const char *brokers, struct chassis_error *err)
+{
+    /* clang-format off */
+    static const char *const properties[] = {
+        "auto.commit.enable", "false",
+        "enable.auto.offset.store", "false",
+        "auto.offset.reset", "error",
+        "enable.partition.eof", "true",
+        "isolation.level", "read_committed",
+        "check.crcs", "true",
+        "fetch.wait.max.ms", "100",
+        "queued.max.messages.kbytes", "16384",
+        NULL};
+    /* clang-format on */
+    struct drs_connector *c = k->connector;
+    struct kafka_access access = {.servers = brokers,
+                                  .client_id = "drasi",
+                                  .tls = strcmp(drs_property(c, "ssl"), "verify-full") == 0,
+                                  .ca = or_null(c->options->sources_ca),
+                                  .mechanism = or_null(drs_property(c, "mechanism")),
+                                  .user = or_null((const char *)k->user.data),
+                                  .read_password = read_password,
+                                  .data = c};
+    if (access.mechanism == NULL && access.user != NULL) {
+        access.mechanism = "PLAIN";
     }
-    k->rk = good ? rd_kafka_new(RD_KAFKA_CONSUMER, conf, why, sizeof why) : NULL;
-    if (k->rk == NULL) {
-        rd_kafka_conf_destroy(conf);
-        return chassis_error_set(err, CHASSIS_CONFIG, "configure a client of Kafka: %s", why);
+    if (access.tls) {
+        access.certificate = or_null(c->options->kafka_certificate);
+        access.key = or_null(c->options->kafka_key);
     }
+    if ((access.certificate == NULL) != (access.key == NULL)) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "drasi.kafka.certificate and drasi.kafka.key belong together");
+    }
+    access.reloaded = k->certificate =
+        kafka_certificate_open(access.certificate, access.key, chassis_log_module("drasi"));
+    struct kafka_connection_options options = {.type = RD_KAFKA_CONSUMER, .properties = properties};
+    CHASSIS_TRY(kafka_connection_open(&access, &options, &k->connection, err));
+    k->rk = kafka_connection_get_client(k->connection);
     k->queue = rd_kafka_queue_new(k->rk);
     return 0;
 }
@@ -122,6 +105,8 @@ static int ask(struct kafka_client *k,
     uint64_t until_ms = now_ms + k->connector->options->sources_timeout_ms;
     rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR__TIMED_OUT;
     for (uint64_t try_ms = FIRST_TRY_MS; now_ms < until_ms; try_ms += FIRST_TRY_MS) {
+        rd_kafka_poll(k->rk, 0);
+        kafka_connection_renew_login(k->connection);
         error = call(k, data, (int)MIN(try_ms, until_ms - now_ms));
         if (error == RD_KAFKA_RESP_ERR_NO_ERROR) {
             return 0;
@@ -205,18 +190,12 @@ static int add_topics(struct kafka_client *k, struct chassis_error *err)
 
 int kafka_open(struct kafka_client *k, struct drs_connector *c, struct chassis_error *err)
 {
-    struct chassis_buf brokers = {0}, user = {0}, password = {0};
+    struct chassis_buf brokers = {0};
     k->connector = c;
-    pthread_mutex_init(&k->mutex, NULL);
     int rc = list_brokers(c, &brokers, err);
-    rc = rc == 0 ? drs_property_secret(c, "user", &user, err) : rc;
-    rc = rc == 0 ? drs_property_secret(c, "password", &password, err) : rc;
-    rc = rc == 0 ? create(k, (const char *)brokers.data, (const char *)user.data,
-                          (const char *)password.data, err)
-                 : rc;
+    rc = rc == 0 ? drs_property_secret(c, "user", &k->user, err) : rc;
+    rc = rc == 0 ? open_connection(k, (const char *)brokers.data, err) : rc;
     chassis_buf_fini(&brokers);
-    chassis_secret_wipe(&user);
-    chassis_secret_wipe(&password);
     return rc == 0 ? add_topics(k, err) : rc;
 }
 
@@ -239,11 +218,10 @@ void kafka_close(struct kafka_client *k)
     }
     if (k->rk != NULL) {
         rd_kafka_queue_destroy(k->queue);
-        rd_kafka_destroy(k->rk);
+        (void)kafka_connection_close(k->connection, CLOSE_MS);
     }
-    if (k->connector != NULL) {
-        pthread_mutex_destroy(&k->mutex);
-    }
+    kafka_certificate_close(&k->certificate);
+    chassis_secret_wipe(&k->user);
 }
 
 struct offsets {

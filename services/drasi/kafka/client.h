@@ -7,6 +7,7 @@
 #define DRS_KAFKA_CLIENT_H
 
 #include "drasi/connectors/connector.h"
+#include "kafka/certificate.h"
 
 enum { KAFKA_PARTITIONS_MAX = 1024 }; /* of all topics */
 
@@ -26,11 +27,12 @@ struct kafka_client {
     size_t n_topics, n_partitions;
 
     size_t n_started;
+    struct kafka_certificate certificate;
+    struct chassis_buf user;
+    struct kafka_connection *connection;
     struct rd_kafka_s *rk;
     struct rd_kafka_queue_s *queue;
     struct rd_kafka_message_s *message;
-    pthread_mutex_t mutex;
-    char trouble[384]; /* the library's last word on a connection; under the mutex */
 };
 
 struct kafka_message {

@@ -30,6 +30,8 @@
     KEY(postgres_timeout_ms, DURATION, "drasi.postgres.timeout", "10s", "Time for an address of PostgreSQL to accept a connection, and for a statement to be silent before Drasi asks why.", .min = 100, .max = 3600000) \
     KEY(sources_timeout_ms, DURATION, "drasi.sources.timeout", "10s", "Time for a server of MySQL, Kafka or MQTT to be silent before its source fails.", .min = 500, .max = 3600000) \
     KEY(sources_ca, STRING, "drasi.sources.ca", NULL, "File with the authorities that servers of MySQL, Kafka and MQTT are verified by; unset = those of the system.") \
+    KEY(kafka_certificate, STRING, "drasi.kafka.certificate", NULL, "PEM file of a certificate that every source with TLS presents to Kafka, if the brokers ask for one.") \
+    KEY(kafka_key, STRING, "drasi.kafka.key", NULL, "PEM file of its private key.") \
     KEY(plugins_directory, STRING, "drasi.plugins.directory", NULL, "Where plugins such as drasi-postgres.so are; unset = lib/draft beside the program.")
 /* clang-format on */
 struct drs_options {

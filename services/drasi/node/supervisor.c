@@ -187,6 +187,8 @@ struct drs_supervisor *drs_supervisor_new(struct drs_node *node)
         .postgres_timeout_ms = node->options.postgres_timeout_ms,
         .sources_timeout_ms = node->options.sources_timeout_ms,
         .sources_ca = node->options.sources_ca,
+        .kafka_certificate = node->options.kafka_certificate,
+        .kafka_key = node->options.kafka_key,
         .secret_hosts = node->options.secret_hosts,
         .status = on_status,
         .cleaned = on_cleaned,

@@ -192,6 +192,17 @@ def a_stream_against_the_table_is_named(running, kafka, url):
     audit.wait_healthy().stop()
 
 
+def the_configuration_names_topics_and_groups(running, kafka, url):
+    kafka.create("prod.audit")
+    member = start(running, "renamed", url, f"{KEY}streams=audit=prod.audit", f"{KEY}group_prefix=prod.",
+                   types="order.*", stream="audit", group="auditors")
+    member.publish("order.placed", b"renamed", stream="audit")
+    member.event(data=b"renamed")
+    wait_for("a commit", lambda: kafka.commits("prod.auditors", "prod.audit", 1) == [1], PATIENCE)
+    check(len(member.events()) == 1, "a stream has another topic, and a group has a prefix")
+    member.stop()
+
+
 def a_foreign_member_is_named(running, kafka, url):
     kafka.create("shared", partitions=2)
     argv = java("org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", kafka.url,
@@ -215,6 +226,7 @@ def no_record_is_skipped_in_silence(running):
     plain_records_get_a_type_or_are_named(running, kafka, url)
     a_group_says_what_it_has_missed(running, kafka, url)
     a_stream_against_the_table_is_named(running, kafka, url)
+    the_configuration_names_topics_and_groups(running, kafka, url)
     a_foreign_member_is_named(running, kafka, url)
 
 

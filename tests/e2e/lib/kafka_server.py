@@ -110,7 +110,8 @@ class Kafka:
         } | (settings or {})
 
     def secure(self, authority, logins):
-        """Before `start`: adds `secure_url`, with TLS, and PLAIN or SCRAM for {user: password}.
+        """Before `start`: adds `secure_url`, with TLS, and PLAIN or SCRAM for {user: password},
+        or OAUTHBEARER with unsigned tokens.
         These users have only the rights that `allow` gives them."""
         certificate, key = authority.issue("kafka", "IP:127.0.0.1", "DNS:localhost", "DNS:127.0.0.1")
         pem = Path(self.directory, "kafka.pem")
@@ -121,13 +122,21 @@ class Kafka:
         self.logins = logins
         self.settings |= {
             "ssl.keystore.type": "PEM", "ssl.keystore.location": pem,
-            "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512",
+            "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512,OAUTHBEARER",
+            "listener.name.secure.oauthbearer.sasl.jaas.config":
+                f'{module}.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="k";',
             "listener.name.secure.plain.sasl.jaas.config":
                 f"{module}.plain.PlainLoginModule required {users};",
             "listener.name.secure.scram-sha-512.sasl.jaas.config":
                 f"{module}.scram.ScramLoginModule required;",
             "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             "super.users": "User:ANONYMOUS"}
+        return self
+
+    def demand_certificates(self, authority):
+        """After `secure`: a client needs a certificate beside its login."""
+        self.settings |= {"listener.name.secure.ssl.client.auth": "required", "ssl.truststore.type": "PEM",
+                          "ssl.truststore.location": authority.ca}
         return self
 
     def format(self, node, cluster_id):

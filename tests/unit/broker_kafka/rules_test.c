@@ -83,6 +83,13 @@ static void the_table_chooses_one_topic(void **state)
     assert_string_equal(choose(&s, "named", "order.placed"), "named");
     assert_string_equal(choose(&s, "a/b", "order.placed"), "refused");
     assert_string_equal(choose(&s, NULL, "invoice.*"), "refused"); /* the others go to `rest` */
+    s.streams = (struct chassis_config_list)LIST("named.too=other", "named=prod.named");
+    assert_string_equal(choose(&s, "named", "order.placed"), "prod.named");
+    assert_string_equal(choose(&s, "name", "order.placed"), "name");
+    expect_problem(s, NULL);
+    expect_problem((struct kafka_settings){.streams = LIST("a.*=b")}, "write STREAM=TOPIC");
+    expect_problem((struct kafka_settings){.streams = LIST("a=b/c")}, "the name of a topic");
+    expect_problem((struct kafka_settings){.streams = LIST("a=b", "a=c")}, "another topic");
     s.topics.items++;
     s.topics.n--;
     assert_string_equal(choose(&s, NULL, "*"), "shop");
