@@ -9,7 +9,7 @@ add_library(draft_drasi_connectors STATIC catalyst.c connector.c connectors.c de
     sources/blueprint.c sources/catalyst.c sources/debezium.c sources/feed.c sources/message.c
     sources/backlog.c sources/event.c sources/feed_omissions.c sources/lacks.c
     sources/outages.c sources/payload.c
-    sources/query.c sources/sites.c sources/snapshots.c sources/watermark.c
+    sources/query.c sources/repeats.c sources/sites.c sources/snapshots.c sources/texts.c sources/watermark.c
     reactions/catalyst.c reactions/deliver.c reactions/draco.c reactions/grpc.c reactions/log.c)
 target_link_libraries(draft_drasi_connectors PRIVATE draft_options
     PUBLIC draft_drasi_envelope draft_drasi_formats draft_drasi_machine draft_drasi_postgres_text chassis_replica chassis_runtime

@@ -63,10 +63,10 @@ struct drs_connectors_options {
     const char *container;
     const char *plugins_directory; /* NULL or "" = lib/draft beside the program */
     uint64_t postgres_timeout_ms;
-    uint64_t sources_timeout_ms;             /* of MySQL, Kafka and MQTT */
-    const char *sources_ca;                  /* a file; NULL or "" = the system's authorities */
+    uint64_t sources_timeout_ms;               /* of MySQL, Kafka and MQTT */
+    const char *sources_ca;                    /* a file; NULL or "" = the system's authorities */
     const char *kafka_certificate, *kafka_key; /* files; NULL or "" = none */
-    struct chassis_config_list secret_hosts; /* see secret_hosts.h */
+    struct chassis_config_list secret_hosts;   /* see secret_hosts.h */
     /* The status of a connector has changed. */
     void (*status)(void *data, const struct drs_connector_spec *spec,
                    const struct drs_connector_status *status);

@@ -24,6 +24,8 @@ enum {
 };
 /* A warning of a source with these words is repeated by its queries that have timers. */
 #define DRS_EARLY_TIMERS "so timers may run early"
+/* Debezium begins the name of a connector's topic of heartbeats with this. */
+#define DRS_HEARTBEAT_PREFIX "__debezium-heartbeat."
 enum drs_kind { DRS_KIND_SOURCE = 1, DRS_KIND_CONTAINER, DRS_KIND_QUERY, DRS_KIND_REACTION };
 enum drs_state {
     DRS_STATE_STARTING,
@@ -168,7 +170,9 @@ static inline int64_t drs_source_watermark_ms(const struct drs_source_progress *
 RECORD_DEFINE(drs_described_column, 0, "column", DRS_DESCRIBED_COLUMN);
 
 /* All columns of all tables of a source. It stands in `rows`, where a query has its columns. */
-#define DRS_DESCRIPTION(FIELD, RECORD, LIST, LOCAL) LIST(columns, drs_described_column, 2, 0)
+#define DRS_DESCRIPTION(FIELD, RECORD, LIST, LOCAL)                                                \
+    LIST(columns, drs_described_column, 2, 0)                                                      \
+    FIELD(is_partial, BOOL, 9, 0) /* it has only the columns with remarks, and no types */
 RECORD_DEFINE(drs_description, 0, "description of a source", DRS_DESCRIPTION);
 
 /* How far a reaction is with a query. Both are named by their numbers. */

@@ -41,7 +41,8 @@ extern const struct replica_table drs_table_meta, drs_table_resources, drs_table
     FIELD(advanced_ms, I64, 6, 0) /* the newest command that could run timers */                   \
     FIELD(unpark_ms, I64, 6, 0)   /* when a tick can run parked timers; 0: there are none */       \
     FIELD(requests, U64, 6, 0)    /* counts requests for watermarks */                             \
-    FIELD(reports_outages, BOOL, 6, 0) /* a tick has had `resumed` */
+    FIELD(reports_outages, BOOL, 6, 0) /* a tick has had `resumed` */                              \
+    FIELD(dated_ms, I64, 9, 0)         /* the time of the newest changes under a held clock, or 0 */
 RECORD_DEFINE(drs_meta, 24, "counters", DRS_META);
 
 /* What the machine keeps up for resources, or has to clear away. machine/parts.h tells more. */

@@ -1,7 +1,8 @@
 /* The source Debezium on topics of Kafka.
  *
  * The feed's state has a slot of four numbers for each partition. So an offset is stored in the
- * same command as the changes before it.
+ * same command as the changes before it. The slots of heartbeats stay at offset 0: only the newest
+ * heartbeats matter, so they may expire, and their topic may be taken out without a load.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,8 +13,10 @@
 #include "base/hash.h"
 #include "drasi/connectors/plugin.h"
 #include "drasi/connectors/sources/debezium.h"
+#include "drasi/connectors/sources/repeats.h"
 #include "drasi/connectors/sources/watermark.h"
 #include "drasi/kafka/client.h"
+#include "drasi/kafka/heartbeats.h"
 
 enum { BATCH_MS = 100, IDLE_MS = 100 };
 
@@ -37,7 +40,9 @@ struct source {
     int64_t asked[KAFKA_PARTITIONS_MAX];    /* the ends, when a watermark was asked for */
     int64_t times_ms[KAFKA_PARTITIONS_MAX]; /* of the last message, or 0 */
     bool from_start[KAFKA_PARTITIONS_MAX];  /* this run has begun at offset 0 */
-    bool extended;                          /* `asked` includes open transactions */
+    struct heartbeats heartbeats;
+    bool has_passed; /* `asked` was renewed after the heartbeats */
+    bool extended;   /* `asked` includes open transactions */
     bool has_loaded; /* this run began with a load, and has missed no deletion since */
     bool whole;      /* no message had expired at the start, so a load loses no row */
     uint64_t
@@ -83,7 +88,7 @@ static int check_topics(struct source *s, struct chassis_error *err)
     struct chassis_buf advice = {0};
     int rc = 0;
     for (const struct kafka_topic *t = k->topics; rc == 0 && t < k->topics + k->n_topics; t++) {
-        if (t->n_partitions != 0) {
+        if (t->n_partitions != 0 || (heartbeats_are_in(t) && k->n_partitions != 0)) {
             continue;
         }
         if (k->n_partitions == 0 ||
@@ -102,7 +107,16 @@ static int check_topics(struct source *s, struct chassis_error *err)
     return rc;
 }
 
-/* Gives each partition its slot. False if a stored one is gone, or is beyond its end. A new slot
+static size_t count_read_slots(const struct chassis_buf *slots)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < count_slots(slots); i++) {
+        n += get(slots, i, NEXT) != 0;
+    }
+    return n;
+}
+
+/* Gives each partition its slot. False if one that was read is gone, or is beyond its end. A new slot
  * wants offset 0, so what has expired before a load counts as lost. */
 static bool lay_out(struct source *s, const struct chassis_buf *stored)
 {
@@ -114,12 +128,15 @@ static bool lay_out(struct source *s, const struct chassis_buf *stored)
         for (size_t p = 0, i = t->first; p < t->n_partitions; p++, i++) {
             size_t old = find_slot(stored, name_of(t, p));
             uint64_t begin = (uint64_t)s->begins[i], fresh[FIELDS] = {name_of(t, p)};
+            bool was_read = old < count_slots(stored) && get(stored, old, NEXT) != 0;
+            bool has_offset = !heartbeats_are_in(t);
             for (enum field f = NAME; f < FIELDS; f++) {
                 chassis_buf_append_le64(slots,
-                                        old < count_slots(stored) ? get(stored, old, f) : fresh[f]);
+                                        was_read && has_offset ? get(stored, old, f) : fresh[f]);
             }
-            kept += old < count_slots(stored) && get(slots, i, NEXT) <= (uint64_t)s->ends[i];
-            if (get(slots, i, NEXT) < begin) {
+            kept += was_read && get(slots, i, NEXT) <= (uint64_t)s->ends[i];
+            if (has_offset && get(slots, i, NEXT) < begin) {
+                drs_repeats_forget_partition(&s->feed, name_of(t, p));
                 set(slots, i, LOST, get(slots, i, LOST) + begin - get(slots, i, NEXT));
                 set(slots, i, NEXT, begin);
                 set(slots, i, NEWEST, 0);
@@ -127,7 +144,7 @@ static bool lay_out(struct source *s, const struct chassis_buf *stored)
             }
         }
     }
-    return kept == count_slots(stored);
+    return kept == count_read_slots(stored);
 }
 
 static void warn_of_gaps(struct source *s)
@@ -153,7 +170,50 @@ static void warn_of_gaps(struct source *s)
     drs_connector_report_gap(s->connector, text);
 }
 
+/* Notes the topics of a new source, or of one that an older release has stored. True if it has. */
+static bool note_first_topics(struct source *s)
+{
+    const struct kafka_client *k = &s->client;
+    if (s->feed.first_topics.len != 0 ||
+        chassis_consensus_version(s->connector->consensus) < DRS_ENGINE_PRESENT) {
+        return false;
+    }
+    for (const struct kafka_topic *t = k->topics; t < k->topics + k->n_topics; t++) {
+        chassis_buf_append_le64(&s->feed.first_topics, name_of(t, 0));
+    }
+    return true;
+}
+
+/* Whether the topic was added to the source later, and none of its messages has been read. */
+static bool is_added_and_unread(const struct source *s, const struct kafka_topic *t)
+{
+    const struct chassis_buf *first = &s->feed.first_topics;
+    for (size_t p = 0; p < t->n_partitions; p++) {
+        if (get(&s->feed.state, t->first + p, NEXT) != 0) {
+            return false;
+        }
+    }
+    for (size_t at = 0; at + sizeof(uint64_t) <= first->len; at += sizeof(uint64_t)) {
+        if (chassis_get_le64(first->data + at) == name_of(t, 0)) {
+            return false;
+        }
+    }
+    return first->len != 0;
+}
+
 /* The last message is read again, to see whether the topic is still the same. */
+static void choose_offsets(struct source *s, const struct kafka_topic *t)
+{
+    for (size_t i = t->first; i < t->first + t->n_partitions; i++) {
+        int64_t next = (int64_t)get(&s->feed.state, i, NEXT);
+        int64_t wanted = heartbeats_are_in(t) ? s->ends[i] - HEARTBEATS_RECALLED : next - 1;
+        s->whole = s->whole && (s->begins[i] == 0 || heartbeats_are_in(t));
+        s->from_start[i] = next == 0;
+        s->reached[i] = MAX(wanted, s->begins[i]);
+        s->n_behind += s->reached[i] < s->ends[i];
+    }
+}
+
 static int start(struct source *s, struct chassis_error *err)
 {
     struct chassis_buf stored = chassis_buf_move(&s->feed.state);
@@ -162,16 +222,15 @@ static int start(struct source *s, struct chassis_error *err)
         lay_out(s, &(struct chassis_buf){0});
         drs_snapshots_forget(&s->debezium.snapshots);
         s->has_loaded = true;
+        note_first_topics(s);
         rc = drs_feed_begin_load(&s->feed, err);
     }
     chassis_buf_fini(&stored);
     s->whole = true;
-    for (size_t i = 0; i < s->client.n_partitions; i++) {
-        s->whole = s->whole && s->begins[i] == 0;
-        s->from_start[i] = get(&s->feed.state, i, NEXT) == 0;
-        s->reached[i] = MAX((int64_t)get(&s->feed.state, i, NEXT) - 1, s->begins[i]);
-        s->n_behind += s->reached[i] < s->ends[i];
+    for (size_t i = 0; i < s->client.n_topics; i++) {
+        choose_offsets(s, &s->client.topics[i]);
     }
+    heartbeats_init(&s->heartbeats, &s->client);
     warn_of_gaps(s);
     return rc == 0 ? kafka_start(&s->client, s->reached, err) : rc;
 }
@@ -213,6 +272,58 @@ static void close_gaps(struct source *s, const struct kafka_topic *t)
     warn_of_gaps(s); /* of another topic */
 }
 
+static void await_new_heartbeats(struct source *s)
+{
+    heartbeats_reset_counts(&s->heartbeats);
+    s->has_passed = false;
+}
+
+/* A change from before the moment in question may belong to a backlog. */
+static void note_progress(struct source *s, const struct drs_feed_change *change)
+{
+    if (s->watermark.asked_ms != 0 && change->time_ns / 1000000 < s->watermark.asked_ms) {
+        await_new_heartbeats(s);
+    }
+    if (s->debezium.last.snapshot != DRS_SNAPSHOT_NONE) {
+        heartbeats_note_snapshot(&s->heartbeats);
+    }
+}
+
+static void warn_of_truncation(struct source *s, const struct kafka_topic *t, const char *table)
+{
+    struct chassis_view label = chassis_view_str(table);
+    drs_feed_note_omission(&s->feed, (struct drs_omission){.label = label});
+    drs_connector_warn_of_label(
+        s->connector, label,
+        "'%s' was truncated, but topic '%s' has several partitions, which keep "
+        "no common order, so rows may be wrong. Stop the connector, delete the topic, "
+        "and " DRS_LACKS_REMEDY,
+        table, t->name);
+}
+
+static int add_change(struct source *s, const struct kafka_message *m,
+                      struct drs_feed_change *change, struct chassis_arena *arena,
+                      struct chassis_error *err)
+{
+    struct drs_debezium *d = &s->debezium;
+    drs_watermark_check_time(&s->watermark, change);
+    d->lacks.has_history = change->op != DRS_INSERT && s->from_start[m->partition] &&
+                           kafka_tombstones_ms(&s->client, m->topic) == INT64_MAX;
+    d->snapshots.is_compacted = d->last.snapshot == DRS_SNAPSHOT_FIRST &&
+                                kafka_tombstones_ms(&s->client, m->topic) != INT64_MAX;
+    if (is_added_and_unread(s, m->topic)) {
+        drs_debezium_check_added_topic(d, change);
+    }
+    CHASSIS_TRY(drs_debezium_add(d, *change, m->topic->n_partitions == 1, arena, err));
+    if (drs_debezium_begins_snapshot(d)) {
+        close_gaps(s, m->topic);
+    }
+    if (change->truncate && m->topic->n_partitions > 1) {
+        warn_of_truncation(s, m->topic, change->label);
+    }
+    return 0;
+}
+
 static int take_record(struct source *s, const struct kafka_message *m, struct chassis_error *err)
 {
     struct chassis_buf *slots = &s->feed.state;
@@ -221,37 +332,21 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     bool wanted = read_record(s, m, &arena, &change);
-    if ((uint64_t)m->offset < next) {
+    int rc = drs_debezium_note_table(&s->debezium, &change, err);
+    if (rc != 0 || (uint64_t)m->offset < next) {
         bool other = (uint64_t)m->offset + 1 == next && newest != 0 && newest != hash_of(m);
         s->state = other ? NEEDS_LOAD : s->state;
         drs_snapshots_recall(&s->debezium.snapshots, &change, s->debezium.last.snapshot);
         chassis_arena_fini(&arena);
-        return 0;
+        return rc;
     }
-    if (wanted) {
-        drs_watermark_check_time(&s->watermark, &change);
+    s->debezium.partition = get(slots, m->partition, NAME);
+    s->feed.read = (struct drs_feed_offset){(uint64_t)m->offset, s->debezium.partition};
+    if (wanted && s->heartbeats.are_read) {
+        note_progress(s, &change);
     }
-    s->debezium.lacks.has_history = wanted && change.op != DRS_INSERT &&
-                                    s->from_start[m->partition] &&
-                                    kafka_tombstones_ms(&s->client, m->topic) == INT64_MAX;
-    s->debezium.snapshots.is_compacted = s->debezium.last.snapshot == DRS_SNAPSHOT_FIRST &&
-                                         kafka_tombstones_ms(&s->client, m->topic) != INT64_MAX;
-    s->feed.read = (struct drs_feed_offset){(uint64_t)m->offset, get(slots, m->partition, NAME)};
-    int rc = wanted
-                 ? drs_debezium_add(&s->debezium, change, m->topic->n_partitions == 1, &arena, err)
-                 : 0;
-    if (drs_debezium_begins_snapshot(&s->debezium)) {
-        close_gaps(s, m->topic);
-    }
-    if (change.truncate && m->topic->n_partitions > 1) {
-        struct chassis_view label = chassis_view_str(change.label);
-        drs_feed_note_omission(&s->feed, (struct drs_omission){.label = label});
-        drs_connector_warn_of_label(
-            s->connector, label,
-            "'%s' was truncated, but topic '%s' has several partitions, which keep "
-            "no common order, so rows may be wrong. Stop the connector, delete the topic, "
-            "and " DRS_LACKS_REMEDY,
-            change.label, m->topic->name);
+    if (!drs_debezium_skip_repeat(&s->debezium, (uint64_t)m->offset == next) && wanted) {
+        rc = add_change(s, m, &change, &arena, err);
     }
     chassis_arena_fini(&arena);
     set(slots, m->partition, NEXT, (uint64_t)m->offset + 1);
@@ -276,7 +371,7 @@ static int64_t count_compacted(struct source *s, const struct kafka_message *m)
 static int take(struct source *s, const struct kafka_message *m, struct chassis_error *err)
 {
     size_t i = m->partition;
-    int64_t compacted = count_compacted(s, m);
+    int64_t compacted = heartbeats_are_in(m->topic) ? 0 : count_compacted(s, m);
     if (compacted != 0 && s->whole) {
         chassis_log_info(s->connector->log, "compaction may have removed deletions unread",
                          chassis_f_str("topic", m->topic->name));
@@ -293,6 +388,12 @@ static int take(struct source *s, const struct kafka_message *m, struct chassis_
     s->n_behind -= s->reached[i] < s->ends[i] && reached >= s->ends[i];
     s->reached[i] = reached;
     s->heard = true;
+    if (m->kind == KAFKA_RECORD && heartbeats_are_in(m->topic)) {
+        /* One that was there before the question may be from a clock that is ahead. */
+        heartbeats_take(&s->heartbeats, m,
+                        m->offset >= s->asked[i] ? s->watermark.asking_ms : INT64_MAX);
+        return 0;
+    }
     return m->kind == KAFKA_RECORD ? take_record(s, m, err) : 0;
 }
 
@@ -310,6 +411,10 @@ static int check(struct source *s, struct chassis_error *err)
     if (rc == 0 && !stalled) {
         rc = drs_snapshots_check(&s->debezium.snapshots, err);
     }
+    if (rc == 0 && !s->feed.loading &&
+        heartbeats_find_silence(&s->heartbeats, s->reached, s->ends)) {
+        heartbeats_report_state(&s->heartbeats);
+    }
     s->heard = false;
     s->n_behind = 0;
     for (size_t i = 0; i < s->client.n_partitions; i++) {
@@ -321,9 +426,8 @@ static int check(struct source *s, struct chassis_error *err)
 }
 
 /* The changes that a timer depends on may be in a topic or partition that is new. */
-static int ask_end(void *data, struct chassis_error *err)
+static int note_ends(struct source *s, struct chassis_error *err)
 {
-    struct source *s = data;
     int rc = kafka_has_changed(&s->client, err);
     if (rc != 0) {
         s->state = REPARTITIONED;
@@ -332,6 +436,12 @@ static int ask_end(void *data, struct chassis_error *err)
     s->extended = false;
     rc = kafka_offsets(&s->client, true, s->asked, err);
     return rc == 0 ? 1 : rc;
+}
+
+static int ask_end(void *data, struct chassis_error *err)
+{
+    await_new_heartbeats(data);
+    return note_ends(data, err);
 }
 
 static bool has_reached_asked(const struct source *s)
@@ -345,10 +455,19 @@ static bool has_reached_asked(const struct source *s)
 }
 
 /* The ends that Kafka tells lie before the first open transaction, but committed messages may follow
- * it. Fetches show those, and are recent once the backlog is read. */
+ * it. Fetches show those, and are recent once the backlog is read.
+ *
+ * With heartbeats the ends are asked for again, when the connectors have sent what came before. */
 static int is_read(void *data, struct chassis_error *err)
 {
     struct source *s = data;
+    if (s->heartbeats.are_read && !s->has_passed) {
+        int rc = heartbeats_have_passed(&s->heartbeats) ? note_ends(s, err) : 0;
+        if (rc <= 0) {
+            return rc;
+        }
+        s->has_passed = true;
+    }
     if (!s->extended && has_reached_asked(s)) {
         s->extended = kafka_extend_ends(&s->client, s->asked);
     }
@@ -358,7 +477,9 @@ static int is_read(void *data, struct chassis_error *err)
 static int follow(struct source *s, struct chassis_error *err)
 {
     static const struct drs_log_ops log_ops = {ask_end, is_read, NULL};
-    s->watermark = (struct drs_watermark){&s->feed, &log_ops, .data = s, .checks_times = true};
+    /* With heartbeats an answer takes seconds, so a needless question would delay timers. */
+    s->watermark = (struct drs_watermark){&s->feed, &log_ops, .data = s,
+                                          .checks_times = !s->heartbeats.are_read};
     uint64_t committed_ms = drs_connector_now_ms(), checked_ms = committed_ms;
     uint64_t timeout_ms = s->connector->options->sources_timeout_ms;
     bool idle = false;
@@ -375,10 +496,10 @@ static int follow(struct source *s, struct chassis_error *err)
         if (rc == 0 && !s->feed.loading && (idle || now_ms >= committed_ms + BATCH_MS)) {
             bool moved = s->feed.read.offset != s->feed.committed.offset ||
                          s->feed.read.index != s->feed.committed.index;
-            rc = drs_feed_commit(&s->feed, moved, err);
+            rc = drs_feed_commit(&s->feed, note_first_topics(s) || moved, err);
             committed_ms = drs_connector_now_ms();
             if (rc == 0 && s->heard) {
-                drs_connector_report(s->connector, NULL);
+                heartbeats_report_state(&s->heartbeats);
             }
             if (rc == 0 && s->state == FOLLOWING) {
                 rc = drs_watermark_poll(&s->watermark, err);
@@ -417,6 +538,7 @@ static int run(struct drs_connector *c, struct chassis_error *err)
     s->connector = c;
     drs_debezium_init(&s->debezium, c, &s->feed);
     int rc = open_and_follow(s, err);
+    heartbeats_fini(&s->heartbeats);
     kafka_close(&s->client);
     drs_feed_close(&s->feed);
     drs_debezium_fini(&s->debezium);

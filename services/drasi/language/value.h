@@ -43,7 +43,10 @@ enum {
     /* drasi.trueSince. In a cluster of this version, a grace period postpones only the timers that
      * ran during its outage: see operators/grace.h. */
     DRS_ENGINE_READINGS = 8,
-    DRS_ENGINE_NEWEST = DRS_ENGINE_READINGS,
+    /* Alternatives that turn less than a second out of order give no warning. In a cluster of this
+     * version, changes get the present time while the clock is held, and Debezium stores more. */
+    DRS_ENGINE_PRESENT = 9,
+    DRS_ENGINE_NEWEST = DRS_ENGINE_PRESENT,
 };
 static inline bool drs_engine_has(uint32_t engine, uint32_t since)
 {

@@ -147,8 +147,8 @@ static const struct drs_element *with_only(const struct drs_element *element,
     return rest;
 }
 
-/* While the clock is held, all changes get its time. Each would replace the version before it, so it
- * gets the next millisecond instead. */
+/* In a cluster of version 8, all changes get the time of a held clock. Each would replace the version
+ * before it, so it gets the next millisecond instead. */
 static int64_t time_of_version(const struct drs_machine *m, const struct drs_item *item,
                                int64_t time_ms)
 {
@@ -344,7 +344,7 @@ static int64_t time_of_change(const struct drs_machine *m, const struct drs_chan
                               int64_t given_ms)
 {
     if (given_ms == 0) {
-        return drs_has_watermarks(m) ? m->wall_ms : m->meta.clock_ms;
+        return drs_has_watermarks(m) ? m->present_ms : m->meta.clock_ms;
     }
     return command->uncertain_ms != 0 ? drs_later(given_ms, m->progress->watermark_ms) : given_ms;
 }
@@ -357,6 +357,9 @@ static struct drs_changed apply_sets(struct drs_machine *m, const struct drs_cha
     struct replica_counter *too_large = NULL;
     size_t n = 0;
     m->dropped = 0;
+    if (m->present_ms > m->wall_ms) {
+        m->meta.dated_ms = m->present_ms;
+    }
     for (size_t i = 0; i < command->writes.n; i++) {
         if (i % DRS_CACHE_PREFETCH_MAX == 0 && !(command->atomic && writes[i].joined)) {
             drs_cache_prefetch(&m->graph.cache, source, changes + i, command->writes.n - i);

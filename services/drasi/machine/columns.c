@@ -13,7 +13,7 @@ struct drs_columns drs_columns_read(struct drs_machine *m, uint64_t source)
                       NULL) != 0) {
         replica_change_damaged("the description of a source cannot be read");
     }
-    return (struct drs_columns){.all = description.columns};
+    return (struct drs_columns){.all = description.columns, .is_partial = description.is_partial};
 }
 
 /* False if the table is not described. The columns of a table stand together. */
@@ -59,7 +59,7 @@ struct drs_description drs_columns_date(struct drs_machine *m, uint64_t source,
             dated[i].added_ms = known != NULL ? known->added_ms : m->wall_ms;
         }
     }
-    return (struct drs_description){{dated, n}};
+    return (struct drs_description){{dated, n}, given.is_partial};
 }
 
 bool drs_columns_explain(struct drs_columns *c, const struct drs_element *old,

@@ -1,5 +1,24 @@
 /* What queries are warned by: the tables of a source, and the first failure of an expression. */
+#include "drasi/machine/read.h"
 #include "drasi/machine/state.h"
+
+int drs_read_description(struct chassis_txn *txn, uint64_t source, struct chassis_arena *arena,
+                         struct drs_description *ret_description, struct chassis_error *err)
+{
+    struct replica_key key;
+    struct drs_stored_bytes stored;
+    struct chassis_view at = drs_key_pair(&key, source, 0);
+    struct replica_scan s = replica_scan_begin(txn, &drs_table_rows, at);
+    int rc = 0;
+    *ret_description = (struct drs_description){0};
+    if (drs_scan_within(&s, at)) {
+        rc = replica_store_decode(s.table, s.key, s.value, arena, &stored, err);
+        if (rc == 0) {
+            rc = record_decode(&drs_description_layout, stored.bytes, arena, ret_description, err);
+        }
+    }
+    return replica_scan_end(&s, rc, err);
+}
 
 int drs_do_describe(struct drs_machine *m, const struct drs_describe *command)
 {
@@ -23,6 +42,13 @@ void drs_forget_description(struct drs_machine *m, uint64_t source)
 {
     struct replica_key key;
     replica_change_del(m->change, &drs_table_rows, drs_key_pair(&key, source, 0));
+}
+
+void drs_outdate_description(struct drs_machine *m, uint64_t source)
+{
+    if (!drs_columns_read(m, source).is_partial) {
+        drs_forget_description(m, source);
+    }
 }
 
 void drs_note_failure(struct drs_machine *m, const struct drs_part *build,

@@ -250,26 +250,15 @@ static void check_labels(struct inquiry *q, const struct drs_plan *plan, bool te
     }
 }
 
-/* None if the source has not described its tables, or if middleware rewrites them. */
-static struct record_list described_columns(struct inquiry *q, uint64_t source)
-{
-    struct replica_key key;
-    struct chassis_view at = drs_key_pair(&key, source, 0);
-    struct replica_scan s = replica_scan_begin(q->txn, &drs_table_rows, at);
-    struct drs_stored_bytes stored;
-    struct drs_description description = {0};
-    if (read_record(q, &s, at, &stored)) {
-        q->status =
-            record_decode(&drs_description_layout, stored.bytes, q->arena, &description, q->err);
-    }
-    q->status = replica_scan_end(&s, q->status, q->err);
-    return description.columns;
-}
-
 static struct drs_origin read_origin(struct inquiry *q, const struct drs_subscription *subscription,
                                      uint64_t number)
 {
-    struct drs_origin origin = {number, .columns = described_columns(q, number)};
+    struct drs_description description = {0}; /* none if middleware rewrites the tables */
+    if (q->status == 0) {
+        q->status = drs_read_description(q->txn, number, q->arena, &description, q->err);
+    }
+    struct drs_origin origin = {.number = number};
+    *(description.is_partial ? &origin.remarks : &origin.columns) = description.columns;
     struct drs_resource source;
     struct drs_value body;
     struct chassis_error ignored = {0}; /* check_subscription has reported it */

@@ -162,6 +162,18 @@ static void search_columns(struct search *s, struct record_list columns, struct 
     }
 }
 
+static void search_remarks(struct search *s, struct record_list columns, struct chassis_view label)
+{
+    const struct drs_described_column *all = columns.items;
+    for (size_t i = 0; i < columns.n; i++) {
+        const struct drs_described_column *c = &all[i];
+        if (chassis_view_eq(c->label, label) && chassis_view_eq(c->name, s->name)) {
+            s->facts.on_order = remark_on(s, c, c->on_order, s->facts.on_order);
+            s->facts.on_equality = remark_on(s, c, c->on_equality, s->facts.on_equality);
+        }
+    }
+}
+
 static void search_sample(struct search *s, const struct drs_label_sample *sample)
 {
     s->open |= !sample->whole;
@@ -222,6 +234,7 @@ struct drs_facts drs_origins_property(void *origins, struct drs_names labels,
                 search_columns(&s, origin->columns, labels.items[i]);
             } else {
                 search_sample(&s, sample_of(o, origin->number, labels.items[i]));
+                search_remarks(&s, origin->remarks, labels.items[i]);
             }
             if (o->has_timers && (s.facts.types & DRS_NUMBER_TYPES) != 0) {
                 check_deadlines(&s, sample_of(o, origin->number, labels.items[i]));

@@ -15,6 +15,7 @@
 struct drs_origin {
     uint64_t number;            /* under which its elements are stored, or 0 */
     struct record_list columns; /* of drs_described_column; none if they are not known */
+    struct record_list remarks; /* some of its columns, if not all are known */
     bool has_readings;          /* its source has `readingFields` */
     bool is_debezium;           /* and no middleware changes its labels */
     struct drs_value topics;    /* the source's property */

@@ -9,8 +9,10 @@ static struct drs_machine *begin(struct replica_change *change)
     m->change = m->graph.change = change;
     m->meta = (struct drs_meta){0};
     replica_change_get(change, &drs_table_meta, chassis_view_str(DRS_META_KEY), false, &m->meta);
-    m->wall_ms = drs_clock_at(m->meta.clock_ms, change->time_ns / (int64_t)CHASSIS_NS_PER_MS,
-                              change->time_in_doubt);
+    int64_t time_ms = change->time_ns / (int64_t)CHASSIS_NS_PER_MS;
+    m->wall_ms = drs_clock_at(m->meta.clock_ms, time_ms, change->time_in_doubt);
+    m->present_ms =
+        change->version >= DRS_ENGINE_PRESENT ? drs_later(m->wall_ms, time_ms) : m->wall_ms;
     m->agenda_stale = false;
     m->steps = m->timers = 0;
     m->commands++;

@@ -24,6 +24,19 @@ static inline bool drs_is_removal(const struct drs_omission *omission)
     return chassis_view_eq(omission->label, DRS_REMOVAL_LABEL);
 }
 
+/* The label of an omission which says that a table of MySQL has a cascading foreign key. Its property
+ * is the table's label, or empty for all tables. Only a load ends it. */
+#define DRS_CASCADE_LABEL chassis_view("\0c", 2)
+#define DRS_CASCADE_ADVICE                                                                         \
+    "MySQL logs the rows that a foreign key changes only from 9.6 on, and not with "               \
+    "innodb_native_foreign_keys. If this server logs them, set 'cascadesLogged'; else use the "    \
+    "source MySQL"
+
+static inline bool drs_is_cascade(const struct drs_omission *omission)
+{
+    return chassis_view_eq(omission->label, DRS_CASCADE_LABEL);
+}
+
 /* Adds a copy to a list of drs_omission. False if the list says it already. */
 bool drs_omissions_add(struct record_list *list, struct drs_omission omission,
                        struct chassis_arena *arena);

@@ -21,8 +21,9 @@ const char *drs_state_text(enum drs_state state);
 struct drs_agenda {
     bool walks; /* propose `walk` now */
     struct drs_walk walk;
-    int64_t clock_ms; /* the engine's */
-    int64_t tick_ms;  /* propose `tick` when that clock would come here; INT64_MAX: never */
+    int64_t clock_ms;   /* the engine's */
+    int64_t reached_ms; /* the same, or the later time of changes that came while it was held */
+    int64_t tick_ms;    /* propose `tick` when that clock would come here; INT64_MAX: never */
     struct drs_tick tick;
     uint64_t resources; /* rises when a resource or its state changes */
     uint64_t events;    /* of all queries so far */
@@ -154,6 +155,9 @@ struct drs_explanation {
     size_t join_type_mismatches;
     const char *missing_timer; /* the warning that a condition on the clock has none, or NULL */
 };
+/* It is empty if the source has not described its tables. Its texts live as long as the transaction. */
+int drs_read_description(struct chassis_txn *txn, uint64_t source, struct chassis_arena *arena,
+                         struct drs_description *ret_description, struct chassis_error *err);
 /* Plan and warnings of a query, which need not be applied. CHASSIS_INVALID_ARGUMENT as from `apply`.
  * With a NULL transaction, the warnings about data are left out. */
 int drs_read_explanation(struct chassis_txn *txn, const struct drs_spec *query,

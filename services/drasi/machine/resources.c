@@ -290,7 +290,7 @@ static void apply_spec(struct drs_machine *m, const struct drs_spec *spec,
     if (exists && same_spec(m, spec, &r.spec)) {
         return;
     }
-    drs_forget_description(m, r.number);
+    drs_outdate_description(m, r.number);
     bool runs = spec->pushed || spec->kind == DRS_KIND_CONTAINER;
     drs_store_resource(
         m, &(struct drs_resource){*spec, r.number, ++m->meta.number,

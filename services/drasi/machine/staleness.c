@@ -36,6 +36,51 @@ static bool is_debezium(const struct drs_spec *spec, struct chassis_arena *arena
            drs_value_same(drs_value_get(body, "kind"), drs_text(chassis_view_str("Debezium")));
 }
 
+static struct drs_value read_property(const struct drs_spec *spec, const char *name,
+                                      struct chassis_arena *arena)
+{
+    struct drs_value body;
+    return drs_json_parse(spec->body, arena, &body, NULL) == 0
+               ? drs_value_get(drs_value_get(body, "properties"), name)
+               : drs_null();
+}
+
+/* NULL unless timers depend on a connector of Debezium that may stop unnoticed. */
+static const char *check_heartbeats(const struct drs_plan *plan, const struct drs_spec *source,
+                                    struct chassis_arena *arena)
+{
+    if (!plan->query->clock.has_timers || !is_debezium(source, arena)) {
+        return NULL;
+    }
+    struct drs_value topics = read_property(source, "topics", arena);
+    for (size_t i = 0; topics.type == DRS_LIST && i < topics.list.count; i++) {
+        struct drs_value topic = topics.list.items[i];
+        if (topic.type == DRS_TEXT &&
+            chassis_view_starts_with(topic.text, chassis_view_str(DRS_HEARTBEAT_PREFIX))) {
+            return NULL;
+        }
+    }
+    return chassis_arena_printf(
+        arena, "reads no heartbeats, so a connector that stops or lags raises false alarms: %s",
+        topics.type == DRS_LIST ? "set its heartbeat.interval.ms, and add " DRS_HEARTBEAT_PREFIX
+                                  "PREFIX to 'topics'"
+                                : "read them from Kafka, or use the source PostgreSQL or MySQL");
+}
+
+static const char *describe_cascade(const struct drs_plan *plan, bool piped,
+                                    const struct drs_spec *source, struct chassis_view table,
+                                    struct chassis_arena *arena)
+{
+    if (drs_is_true(read_property(source, "cascadesLogged", arena)) ||
+        (table.len != 0 && !piped && !drs_reads_label(plan, table))) {
+        return NULL;
+    }
+    return table.len == 0
+               ? "may miss cascades: " DRS_CASCADE_ADVICE
+               : chassis_arena_printf(arena, "may miss cascades in '%.*s': " DRS_CASCADE_ADVICE,
+                                      CHASSIS_VIEW_ARG(table));
+}
+
 /* NULL if the query does not read what is left out. */
 static const char *describe(const struct drs_plan *plan, bool piped, const struct drs_spec *source,
                             const struct drs_omission *o, struct chassis_arena *arena)
@@ -46,6 +91,9 @@ static const char *describe(const struct drs_plan *plan, bool piped, const struc
     if (o->label.len == 0) {
         return "has left out changes or values: see the status of the source, "
                "and " DRS_DEAD_COMMAND;
+    }
+    if (drs_is_cascade(o)) {
+        return describe_cascade(plan, piped, source, o->property, arena);
     }
     if (drs_is_removal(o) || (!piped && !drs_reads_label(plan, o->label))) {
         return NULL;
@@ -104,9 +152,11 @@ void drs_staleness(const struct drs_plan *plan, bool piped, const struct drs_res
                strstr(chassis_arena_text(arena, source->warnings), DRS_EARLY_TIMERS) != NULL) {
         state = "may have a delay that Drasi cannot see, " DRS_EARLY_TIMERS ": see its status";
     }
-    for (size_t i = 0; i <= progress->omissions.n; i++) {
+    const char *own[] = {state, check_heartbeats(plan, &source->spec, arena)};
+    const size_t n_own = sizeof own / sizeof own[0];
+    for (size_t i = 0; i < n_own + progress->omissions.n; i++) {
         const char *text =
-            i == 0 ? state : describe(plan, piped, &source->spec, &omissions[i - 1], arena);
+            i < n_own ? own[i] : describe(plan, piped, &source->spec, &omissions[i - n_own], arena);
         if (text != NULL) {
             *warnings = drs_grow(arena, *warnings, *n_warnings, sizeof text);
             (*warnings)[(*n_warnings)++] = chassis_arena_printf(

@@ -23,6 +23,7 @@ struct drs_set_time {
 struct drs_columns {
     struct record_list all;
     size_t first, end;
+    bool is_partial;
 };
 
 struct drs_machine {
@@ -40,6 +41,7 @@ struct drs_machine {
     /* Of the present command. */
     struct replica_change *change;
     int64_t wall_ms;
+    int64_t present_ms; /* that dates changes: `wall_ms`, or more while the clock is held */
     struct drs_meta meta;
     bool agenda_stale;
     uint64_t steps;                       /* of all queries and pipelines */
@@ -114,6 +116,8 @@ bool drs_columns_explain(struct drs_columns *columns, const struct drs_element *
 
 /* describe.c */
 void drs_forget_description(struct drs_machine *m, uint64_t source);
+/* The source has new properties. A partial description stays, because only events can renew it. */
+void drs_outdate_description(struct drs_machine *m, uint64_t source);
 /* Keeps the first expression of a query that has failed. NULL forgets it. */
 void drs_note_failure(struct drs_machine *m, const struct drs_part *build,
                       const struct drs_expr *failed);

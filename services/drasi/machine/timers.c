@@ -142,16 +142,17 @@ bool drs_clock_is_ahead(int64_t clock_ms, int64_t time_ms, bool in_doubt)
     return !in_doubt && clock_ms - time_ms > CHASSIS_TIME_AGREE_NS / (int64_t)CHASSIS_NS_PER_MS;
 }
 
-/* Rows and timers that depend on the clock are wrong if it was ahead. */
+/* Rows and timers that depend on the clock are wrong if it was ahead, or dated changes ahead. */
 static void correct_clock(struct drs_machine *m)
 {
     const struct replica_change *change = m->change;
     int64_t time_ms = change->time_ns / (int64_t)CHASSIS_NS_PER_MS;
-    if (!change->time_returns ||
-        !drs_clock_is_ahead(m->meta.clock_ms, time_ms, change->time_in_doubt)) {
+    int64_t reached_ms = MAX(m->meta.clock_ms, m->meta.dated_ms);
+    if (!change->time_returns || !drs_clock_is_ahead(reached_ms, time_ms, change->time_in_doubt)) {
         return;
     }
-    m->meta.clock_ms = m->wall_ms = m->time_ms = time_ms;
+    m->meta.clock_ms = m->wall_ms = m->present_ms = m->time_ms = time_ms;
+    m->meta.dated_ms = 0;
     drs_watermarks_correct(m);
     for (struct drs_part *p = m->parts; p != NULL; p = p->next) {
         drs_build_correct_time(m, p);

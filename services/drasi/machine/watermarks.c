@@ -91,7 +91,7 @@ void drs_run_set_times(struct drs_machine *m, struct drs_part *build, struct drs
     const struct drs_watermarks *w = drs_build_watermarks(m, build);
     int64_t known_ms = w->sources_ms;
     run->watermark_ms = w->timers_ms;
-    run->newest_ms = m->wall_ms;
+    run->newest_ms = m->present_ms;
     run->uncertain_ms = m->set.uncertain_ms;
     run->has_grace = drs_postpones_timers(m);
     run->outage = w->outage;

@@ -54,7 +54,7 @@ static void propose(struct drs_duty *duty, const struct record_layout *layout, c
 static bool must_correct(struct drs_node *node, int64_t time_ms, bool in_doubt)
 {
     struct chassis_consensus_status status;
-    if (!drs_clock_is_ahead(node->agenda.clock_ms, time_ms, in_doubt)) {
+    if (!drs_clock_is_ahead(node->agenda.reached_ms, time_ms, in_doubt)) {
         return false;
     }
     chassis_consensus_status(node->replica.consensus, &status);

@@ -4,6 +4,8 @@
 
 #include "drasi/language/clock.h"
 
+enum { USUAL_DISORDER_MS = 1000 }; /* between healthy sources, so it is worth no warning */
+
 bool drs_history_reach(struct drs_evaluation *e, int64_t moment_ms)
 {
     if (moment_ms <= e->now_ms) {
@@ -84,7 +86,8 @@ static bool held_in_order(struct drs_evaluation *e, uint64_t alternatives, bool 
         if (late && items[SINCE].type == DRS_INTEGER && !e->was_true) {
             items[SINCE].integer = MAX(items[SINCE].integer, items[TURNED].integer);
         }
-        run->reordered |= late;
+        run->reordered |= late && (items[TURNED].integer - own_ms >= USUAL_DISORDER_MS ||
+                                   !drs_engine_has(run->engine, DRS_ENGINE_PRESENT));
         items[HASH] = first[HASH];
         items[TURNED].integer = MAX(items[TURNED].integer, own_ms);
     }

@@ -105,6 +105,6 @@ int pg_describe(struct pg_source *s, struct chassis_error *err)
     struct drs_describe command = {chassis_view_str(connector->spec.name),
                                    connector->spec.id,
                                    connector->spec.reloads,
-                                   {{columns, bytes <= DESCRIPTION_BYTES_MAX ? n : 0}}};
+                                   {.columns = {columns, bytes <= DESCRIPTION_BYTES_MAX ? n : 0}}};
     return drs_connector_propose(connector, &drs_describe_layout, &command, NULL, err);
 }

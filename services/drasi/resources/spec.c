@@ -265,6 +265,7 @@ static void require_versions(struct drs_specs *specs, const char *kind, struct d
         {"Catalyst", "readingFields", DRS_ENGINE_READINGS},
         {"Blueprint", "gracePeriod", DRS_ENGINE_READINGS},
         {"Draco", "keyColumns", DRS_ENGINE_READINGS},
+        {"Debezium", "cascadesLogged", DRS_ENGINE_PRESENT},
     };
     for (size_t i = 0; i < sizeof added / sizeof added[0]; i++) {
         if (added[i].since > specs->version && strcmp(kind, added[i].kind) == 0 &&

@@ -263,6 +263,7 @@ static int review_source(struct chassis_txn *txn, const struct drs_resource *sou
     } else if (removal != NULL) {
         drs_warn(warnings, arena, chassis_view_str(removal));
     }
+    drs_debezium_check_cascades(properties, progress, warnings, arena);
     struct drs_value keys = drs_value_get(properties, "keys");
     return drs_debezium_check_keys(txn, source->number, keys, warnings, arena, err);
 }

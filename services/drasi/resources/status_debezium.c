@@ -13,7 +13,7 @@ char *drs_debezium_describe_lacks(const struct drs_source_progress *progress,
     struct chassis_buf list = {0};
     bool has_values = false, has_rows = false;
     for (size_t i = 0; i < progress->omissions.n; i++) {
-        if (drs_is_removal(&all[i])) {
+        if (drs_is_removal(&all[i]) || drs_is_cascade(&all[i])) {
             continue;
         }
         const char *comma = list.len != 0 ? ", " : "";
@@ -58,6 +58,23 @@ char *drs_debezium_describe_removal(const struct drs_resource *source, struct dr
     return NULL;
 }
 
+void drs_debezium_check_cascades(struct drs_value properties,
+                                 const struct drs_source_progress *progress,
+                                 struct drs_warnings *warnings, struct chassis_arena *arena)
+{
+    const struct drs_omission *all = progress->omissions.items;
+    size_t i = 0;
+    while (i < progress->omissions.n && !drs_is_cascade(&all[i])) {
+        i++;
+    }
+    if (i < progress->omissions.n && !drs_is_true(drs_value_get(properties, "cascadesLogged"))) {
+        const char *text =
+            chassis_arena_printf(arena, "it may miss cascades, as in '%.*s': " DRS_CASCADE_ADVICE,
+                                 CHASSIS_VIEW_ARG(all[i].property));
+        drs_warn(warnings, arena, chassis_view_str(text));
+    }
+}
+
 static bool quotes(const char *text, struct chassis_view word, struct chassis_arena *arena)
 {
     return word.len == 0 ||
@@ -71,7 +88,7 @@ char *drs_debezium_count_others(char *incident, struct chassis_view source,
     const struct drs_omission *all = progress->omissions.items;
     size_t n = 0;
     for (size_t i = 0; i < progress->omissions.n; i++) {
-        n += !drs_is_removal(&all[i]) &&
+        n += !drs_is_removal(&all[i]) && !drs_is_cascade(&all[i]) &&
              (!quotes(incident, all[i].label, arena) || !quotes(incident, all[i].property, arena));
     }
     return n == 0 ? incident

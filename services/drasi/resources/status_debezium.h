@@ -14,6 +14,10 @@ char *drs_debezium_describe_lacks(const struct drs_source_progress *progress,
 char *drs_debezium_describe_removal(const struct drs_resource *source, struct drs_value properties,
                                     const struct drs_source_progress *progress,
                                     struct chassis_arena *arena);
+/* Warns of cascading foreign keys, unless the property `cascadesLogged` is set. */
+void drs_debezium_check_cascades(struct drs_value properties,
+                                 const struct drs_source_progress *progress,
+                                 struct drs_warnings *warnings, struct chassis_arena *arena);
 /* Warns of labels in the property `keys` that may be misspelt. */
 int drs_debezium_check_keys(struct chassis_txn *txn, uint64_t source, struct drs_value keys,
                             struct drs_warnings *warnings, struct chassis_arena *arena,

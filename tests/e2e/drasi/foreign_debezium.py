@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Drasi follows a real Debezium, with the connectors that the reference prints. After each step a query
 must equal SELECT. Java's start is expensive, so all steps share one Kafka and one Connect."""
+import json
 import os
 
 import lib  # noqa: F401
@@ -16,6 +17,8 @@ from e2e import ALL, Running, check, heavy, main, note, wait_for  # noqa: E402
 from kafka_connect import Connect, printed_connector  # noqa: E402
 from kafka_server import PATIENCE, Kafka  # noqa: E402
 
+NEW = "MATCH (o:orders) WHERE o.v = -1 RETURN o.id AS id"
+UNPAID = "MATCH (o:orders) WHERE drasi.trueFor(o.v = -1, duration('PT2S')) RETURN o.id AS id"
 # The column's type, a literal, and the value as a query shows it.
 TYPES = [
     ("int DEFAULT 7", "NULL", None), ("bigint", "9223372036854775807", 2**63 - 1), ("real", "1.5", 1.5),
@@ -27,7 +30,7 @@ INFINITIES = [(kind, f"'{end}'", end) for kind in ("date", "timestamp(3)", "time
               for end in ("infinity", "-infinity")]
 POSTGRES_TYPES = INFINITIES + [
     ("char(9)", "' a b'", " a b"), ("char(3)[]", "'{a,NULL}'", ["a", None]), ("varchar(3)", "'a '", "a "),
-    ("boolean", "true", True), ("numeric", "0.005", 0.005), ("money", "12.5", 12.5),
+    ("citext", "'Aa'", "Aa"), ("boolean", "true", True), ("numeric", "0.005", 0.005), ("money", "12.5", 12.5),
     ("float8", "'NaN'", "NaN"), ("bytea", "'\\x0102'", "AQI="), ("jsonb", "'[1]'", [1]),
     ("time(3)", "'01:02:03.5'", "01:02:03.5"), ("time", "'01:02:03.000004'", "01:02:03.000004"),
     ("timetz", "'12:15:30+02'", "10:15:30Z"),
@@ -57,7 +60,8 @@ class Followed:
         self.name, self.db, self.rest, self.kafka, self.types = name, db, rest, kafka, TYPES + types
         self.connector = printed_connector(f"shop-{name}") | {
             "database.hostname": "127.0.0.1", "database.port": db.port, "database.user": "drasi", **settings}
-        self.topics = [f"erp.{table}" for table in self.connector["table.include.list"].split(",")]
+        self.topics = [f"{self.connector['topic.prefix']}.{table}"
+                       for table in self.connector["table.include.list"].split(",")]
         columns = ", ".join(f"c{n} {column[0]}" for n, column in enumerate(self.types))
         db.sql(f"""CREATE TABLE orders (id int PRIMARY KEY, v int, note text);
             CREATE TABLE customers (id int PRIMARY KEY, {columns}); {self.customer(1)}; {fill(1, 100)}""")
@@ -65,9 +69,10 @@ class Followed:
     def customer(self, key):
         return f"INSERT INTO customers VALUES ({key}, {', '.join(column[1] for column in self.types)})"
 
-    def follow(self, name, **properties):
-        wait_for("the topics", lambda: set(self.topics) <= set(self.kafka.topics()), PATIENCE, 0.2)
-        self.rest.source(name, "Debezium", brokers=[self.kafka.url], topics=self.topics, **properties)
+    def follow(self, name, *more, **properties):
+        names = [*self.topics, *more]
+        wait_for("the topics", lambda: set(names) <= set(self.kafka.topics()), PATIENCE, 0.2)
+        self.rest.source(name, "Debezium", brokers=[self.kafka.url], topics=names, **properties)
         self.rest.query(name, "MATCH (o:orders) RETURN o.id AS id, o.v AS v, size(o.note) AS size", [name])
 
     def agrees(self, statements, text, name=None):
@@ -114,6 +119,79 @@ def each_type_has_its_value(shop):
              for column, got in zip(shop.types, row["v"]) if got != column[2]]
     check(not wrong, f"{shop.name}: all types, from the snapshot and from the log: {wrong}")
     shop.is_silent()
+
+
+def texts_that_ignore_case_warn(shop):
+    kind = "citext" if shop.name == "postgres" else "varchar(9)"
+    column = next(n for n, column in enumerate(shop.types) if column[0] == kind)
+    shop.rest.query(f"{shop.name}-case", f"MATCH (c:customers) WHERE c.c{column} = 'aa' RETURN c.id",
+                    [shop.name])
+    says(shop.rest, "continuousQueries", f"{shop.name}-case", "ignores case")
+
+
+def cascades_warn(shop):
+    shop.follow("cascades", shop.connector["topic.prefix"])
+    shop.is_silent("cascades")
+    shop.db.sql("ALTER TABLE orders ADD buyer int, ADD CONSTRAINT buyer FOREIGN KEY (buyer) "
+                "REFERENCES customers (id) ON DELETE CASCADE")
+    says(shop.rest, "continuousQueries", "cascades", "may miss cascades in 'orders'")
+    shop.db.sql("ALTER TABLE orders DROP FOREIGN KEY buyer; ALTER TABLE orders DROP buyer")
+
+
+def paused_connectors_raise_no_alarm(rest, connect, shops):
+    """The queries with timers are made during the pause, so that none is due before it."""
+    for shop in shops:
+        heartbeats = f"__debezium-heartbeat.{shop.connector['topic.prefix']}"
+        rest.source(shop.name, "Debezium", brokers=[shop.kafka.url], topics=[*shop.topics, heartbeats])
+        rest.query(shop.name, NEW, [shop.name])
+        shop.db.sql("INSERT INTO orders VALUES (701, -1, NULL), (702, -1, NULL)")
+        becomes(lambda s=shop: len(rest.rows(s.name)), 2, "the orders come", PATIENCE)
+        check(shop.kafka.config(heartbeats)["retention.ms"] != "-1", "heartbeats expire")
+        connect.change_state(shop.connector, "pause", "PAUSED")
+    for shop in shops:
+        rest.query(f"{shop.name}-unpaid", UNPAID, [shop.name], wait=False)
+    for shop in shops:
+        says(rest, "sources", shop.name, "gets no heartbeats")
+        check(rest.rows(f"{shop.name}-unpaid") == [], f"{shop.name}: a paused connector raises no alarm")
+    for shop in shops:
+        connect.change_state(shop.connector, "resume", "RUNNING")
+    for shop in shops:
+        becomes(lambda s=shop: len(rest.rows(f"{s.name}-unpaid")), 2, f"{shop.name}: the alarms come when "
+                "the connector is back, although the database is idle", PATIENCE)
+    rest.node.stop()
+
+
+def repeated_events_are_skipped(connect, shop):
+    """The connector gets an older offset, as after a kill. PostgreSQL forgets its log behind a slot, so
+    the connector gets a copy of that too."""
+    name, path = f"{shop.name}-new", f"/connectors/{shop.connector['name']}"
+    shop.rest.query(name, NEW, [shop.name])
+    shop.agrees("DELETE FROM orders WHERE id > 700", "no order is new")
+    connect.change_state(shop.connector, "stop", "STOPPED")
+    offsets = json.loads(connect.call("GET", f"{path}/offsets")[1])
+    if shop.name == "postgres":
+        shop.db.sql("SELECT pg_copy_logical_replication_slot('debezium', 'older')")
+    connect.change_state(shop.connector, "resume", "RUNNING")
+    if shop.name == "postgres":  # this transaction begins first, and commits last
+        slow = postgres_server.Session(shop.db, "BEGIN; INSERT INTO orders VALUES (711, -1, NULL)")
+    shop.db.sql("INSERT INTO orders VALUES (712, -1, NULL)")
+    if shop.name == "postgres":
+        slow.process.communicate("COMMIT;", timeout=60)
+    else:
+        shop.db.sql("INSERT INTO orders VALUES (711, -1, NULL)")
+    shop.agrees("", "new orders")
+    shop.agrees("UPDATE orders SET v = 0 WHERE id > 700", "which are paid")
+    connect.change_state(shop.connector, "stop", "STOPPED")
+    sent = shop.kafka.end_offset(shop.topics[0])
+    if shop.name == "postgres":
+        shop.connector["slot.name"] = "older"
+        connect.must("PUT", f"{path}/config", shop.connector)
+    connect.must("PATCH", f"{path}/offsets", offsets)
+    connect.change_state(shop.connector, "resume", "RUNNING")
+    shop.agrees("INSERT INTO orders VALUES (713, -1, NULL)", "the connector goes on")
+    check(shop.kafka.end_offset(shop.topics[0]) >= sent + 5, "it has repeated its events")
+    check(drasi.ever_added(shop.rest, name) == [711, 712, 713], f"{shop.name}: no order was new twice")
+    shop.agrees("DELETE FROM orders WHERE id > 700", "the orders go")
 
 
 def a_partitioned_table_is_followed(connect, shop):
@@ -249,16 +327,22 @@ def text_keys_need_keys(connect, shop):
 def postgres_and_mysql_are_followed(running, kafka):
     connect, rest = running.add(Connect(kafka)), drasi.single(running)
     postgres, mysql = running.add(postgres_server.Postgres()), mysql_server.Mysql(running)
+    postgres.sql("CREATE EXTENSION citext")
     mysql.sql("GRANT RELOAD, SHOW DATABASES, LOCK TABLES ON *.* TO drasi")
     shops = [Followed("postgres", postgres, rest, kafka, POSTGRES_TYPES,
                       **{"database.password": postgres_server.PASSWORD}),
              Followed("mysql", mysql, rest, kafka, MYSQL_TYPES,
-                      **{"database.password": mysql_server.PASSWORD,
+                      **{"database.password": mysql_server.PASSWORD, "topic.prefix": "my",
                          "schema.history.internal.kafka.bootstrap.servers": kafka.url})]
     connect.start(*(shop.connector for shop in shops))
     for shop in shops:
         a_snapshot_and_changes(shop)
         each_type_has_its_value(shop)
+        texts_that_ignore_case_warn(shop)
+    cascades_warn(shops[1])
+    paused_connectors_raise_no_alarm(drasi.single(running, ["--drasi.sources.timeout=2s"]), connect, shops)
+    for shop in shops:
+        repeated_events_are_skipped(connect, shop)
     a_partitioned_table_is_followed(connect, shops[0])
     if ALL:  # it starts Java once more
         a_killed_connect_goes_on(connect, shops)

@@ -68,6 +68,17 @@ class Connect:
         self.must("PUT", f"/connectors/{connector['name']}/config", connector)
         self.await_task(connector["name"])
 
+    def change_state(self, connector, verb, state):
+        """`verb` is pause, stop or resume. A stopped connector has no task."""
+        path = f"/connectors/{connector['name']}"
+        self.must("PUT", f"{path}/{verb}")
+
+        def has_state():
+            status = json.loads(self.call("GET", f"{path}/status")[1])
+            states = [part["state"] for part in (status["connector"], *status["tasks"])]
+            return states == [state] * (1 if verb == "stop" else 2)
+        wait_for(f"the state {state}", has_state, PATIENCE, 0.2)
+
     def delete(self, connector):
         self.must("DELETE", f"/connectors/{connector['name']}")
 

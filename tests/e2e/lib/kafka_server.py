@@ -198,6 +198,10 @@ class Kafka:
         r = self.leader(topic).ask(2, 1, pack("iA", -1, [pack("SA", topic, [pack("iq", 0, -2)])]))
         return r.take("iSiihqq")[-1]
 
+    def end_offset(self, topic):
+        r = self.leader(topic).ask(2, 1, pack("iA", -1, [pack("SA", topic, [pack("iq", 0, -1)])]))
+        return r.take("iSiihqq")[-1]
+
     def drop_before(self, topic, offset):
         self.leader(topic).ask(21, 0, pack("Ai", [pack("SA", topic, [pack("iq", 0, offset)])], 60000))
 

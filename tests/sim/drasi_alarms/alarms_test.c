@@ -356,8 +356,10 @@ static void migrate_table(struct world *w)
     w->has_rank = !w->has_rank;
     struct drs_resource table = rig_resource(&w->rig, DRS_KIND_SOURCE, source_names[ORDERS]);
     propose(w, &drs_describe_layout,
-            &(struct drs_describe){
-                name, table.number, table.generation, {{described, COLUMNS - !w->has_rank}}});
+            &(struct drs_describe){name,
+                                   table.number,
+                                   table.generation,
+                                   {.columns = {described, COLUMNS - !w->has_rank}}});
     load_source(w, ORDERS);
 }
 

@@ -313,6 +313,48 @@ static void a_jump_in_doubt_runs_no_timer(void **state)
     expect_rows("q", "(1)");
 }
 
+static void a_change_under_a_held_clock_has_the_present_time(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    query("door", "MATCH (d:D) WHERE drasi.trueFor(d.open, duration('PT1H')) RETURN elementId(d)");
+    query("silent", "MATCH (d:D) WHERE drasi.changeDateTime(d) < datetime.realtime() - "
+                    "duration('PT15M') RETURN elementId(d)");
+    push("old:D {'open': true}; new:D {'open': false}");
+    rig.now_ms += 8 * 86400000LL;
+    rig.in_doubt = true;
+    push("new {'open': true}");
+    tick();
+    expect_rows("door", "");
+    rig.now_ms += 600000;
+    rig.in_doubt = false;
+    tick();
+    expect_rows("door", "(old)");
+    expect_rows("silent", "(old)");
+    rig.now_ms += 3000000;
+    tick();
+    expect_rows("door", "(new), (old)");
+}
+
+static void changes_count_from_the_return_of_a_held_clock(void **state)
+{
+    rig.version = DRS_ENGINE_NEWEST;
+    rig.level = VERSION_LEVEL_TIME;
+    query("q", LATE);
+    int64_t true_ms = rig.now_ms;
+    rig.now_ms += 86400000;
+    rig.in_doubt = true;
+    push_nodes(1);
+    rig.now_ms = true_ms + 1000;
+    rig.in_doubt = false;
+    assert_true(drs_clock_is_ahead(rig_agenda(&rig).reached_ms, rig.now_ms, false));
+    tick();
+    rig_settle(&rig);
+    expect_rows("q", "(0)");
+    rig.now_ms += 10000;
+    rig_settle(&rig);
+    expect_rows("q", "(1)");
+}
+
 static void a_clock_that_was_ahead_returns(void **state)
 {
     query("q", LATE);
@@ -466,6 +508,8 @@ int main(void)
         SCRIPT_TEST(an_upgrade_keeps_history_and_sends_nothing),
         SCRIPT_TEST(no_change_overtakes_a_timer),
         SCRIPT_TEST(a_jump_in_doubt_runs_no_timer),
+        SCRIPT_TEST(a_change_under_a_held_clock_has_the_present_time),
+        SCRIPT_TEST(changes_count_from_the_return_of_a_held_clock),
         SCRIPT_TEST(a_clock_that_was_ahead_returns),
         SCRIPT_TEST(a_command_runs_ten_thousand_timers),
         SCRIPT_TEST(a_tried_query_goes_unless_it_is_renewed),

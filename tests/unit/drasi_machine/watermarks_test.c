@@ -286,7 +286,7 @@ static void true_since_keeps_the_first_time_of_a_spell(void **state)
 
 static void changes_under_a_held_clock_keep_their_versions(void **state)
 {
-    rig.version = DRS_ENGINE_NEWEST;
+    rig.version = DRS_ENGINE_READINGS;
     query("q", "MATCH (d:D) RETURN [v IN drasi.getVersionsByTimeRange(d, 0, "
                "drasi.changeDateTime(d)) | v.n]");
     push("d:D {'n': 1}");
@@ -543,7 +543,8 @@ static void a_deadline_in_another_unit_warns(void **state)
     }
 }
 
-static void alternatives_that_are_read_out_of_order_count_again(void **state)
+/* The database's change is read so long after its commit, and after a push that it precedes. */
+static void turn_alternatives(int64_t late_ms)
 {
     rig.version = DRS_ENGINE_NEWEST;
     add_db();
@@ -556,9 +557,20 @@ static void alternatives_that_are_read_out_of_order_count_again(void **state)
     struct drs_write late = write_of("b {'up': false}");
     struct chassis_reader in = chassis_reader(late.change);
     struct drs_change change = drs_change_decode(&in, &rig.arena);
-    late.logged_ms = change.time_ms = rig.now_ms - 2000;
+    late.logged_ms = change.time_ms = rig.now_ms - late_ms;
     late.change = rig_write(&change, &rig.arena).change;
     send((struct drs_changes){.writes = {&late, 1}});
+}
+
+static void a_slight_disorder_of_alternatives_gives_no_warning(void **state)
+{
+    turn_alternatives(999);
+    assert_int_equal(progress_of("q").reordered_ms, 0);
+}
+
+static void alternatives_that_are_read_out_of_order_count_again(void **state)
+{
+    turn_alternatives(2000);
     assert_int_equal(progress_of("q").reordered_ms, rig.now_ms);
     pass(3000);
     db_catches_up();
@@ -594,6 +606,7 @@ int main(void)
         SCRIPT_TEST(an_older_comparison_warns_until_its_upgrade),
         SCRIPT_TEST(an_older_true_later_warns_until_its_upgrade),
         SCRIPT_TEST(a_deadline_in_another_unit_warns),
+        SCRIPT_TEST(a_slight_disorder_of_alternatives_gives_no_warning),
         SCRIPT_TEST(alternatives_that_are_read_out_of_order_count_again),
         SCRIPT_TEST(deadlines_in_texts_get_timers_in_the_upgrade),
     };

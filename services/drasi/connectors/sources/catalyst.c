@@ -282,6 +282,8 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
                                         .attributes = attributes_of(delivery->event, &arena),
                                         .time_ns = change.time_ns};
         wanted = drs_debezium_read(&s->debezium, &envelope, &arena, &change);
+        wanted &=
+            !drs_debezium_skip_repeat(&s->debezium, delivery->sequence == s->feed.read.offset);
     } else if (strcmp(delivery->event->type, "draft.execution.gap") == 0) {
         wanted = false;
         if (!s->feed.loading) { /* a load takes the stream as it is */
@@ -297,6 +299,9 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
     int rc = !s->feed.has_changes && is_dead_change(delivery->event)
                  ? admit_dead_change(s, &change, err)
                  : 0;
+    if (rc == 0 && s->has_envelopes) {
+        rc = drs_debezium_note_table(&s->debezium, &change, err);
+    }
     if (rc != 0) {
         chassis_arena_fini(&arena);
         return rc;

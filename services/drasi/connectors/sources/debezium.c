@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "drasi/connectors/sources/repeats.h"
 #include "drasi/connectors/sources/watermark.h"
 #include "replica/store.h"
 
@@ -19,6 +20,7 @@ void drs_debezium_init(struct drs_debezium *d, struct drs_connector *c, struct d
     *d = (struct drs_debezium){.connector = c, .feed = feed};
     d->lacks = (struct drs_lacks){feed, .start_ns = drs_watermark_now_ms(c) * 1000000};
     d->snapshots.feed = feed;
+    d->texts.connector = c;
     snprintf(d->origin, sizeof d->origin, "%016" PRIx64, chassis_fnv1a(json.data, json.len));
     chassis_buf_fini(&json);
     feed->mirrors = feed->replays = true;
@@ -30,6 +32,7 @@ void drs_debezium_fini(struct drs_debezium *d)
     drs_snapshots_fini(&d->snapshots);
     chassis_buf_fini(&d->renewed);
     drs_lacks_fini(&d->lacks);
+    drs_texts_fini(&d->texts);
     free(d->pending);
 }
 
@@ -64,6 +67,30 @@ bool drs_debezium_read(struct drs_debezium *d, const struct drs_envelope *envelo
         note_label(d, ret_change->label, d->last.database);
     }
     return wanted;
+}
+
+int drs_debezium_note_table(struct drs_debezium *d, const struct drs_feed_change *change,
+                            struct chassis_error *err)
+{
+    enum { CASCADES_MAX = DRS_OMISSIONS_MAX / 2 }; /* one more omission stands for all tables */
+    const char *table = d->last.cascading;
+    /* An older node would show this omission as a table. */
+    if (table != NULL && chassis_consensus_version(d->connector->consensus) >= DRS_ENGINE_PRESENT) {
+        struct drs_omission cascade = {DRS_CASCADE_LABEL,
+                                       chassis_view_str(d->n_cascades < CASCADES_MAX ? table : "")};
+        d->n_cascades += drs_omissions_add(&d->feed->omissions, cascade, &d->feed->arena);
+    }
+    return drs_texts_describe(&d->texts, change, &d->last, err);
+}
+
+/* Compaction or expiry may have removed the first copy of an event. So a gap ends the skipping, and a
+ * load, which is one step for queries, skips nothing. */
+bool drs_debezium_skip_repeat(struct drs_debezium *d, bool is_next)
+{
+    if (!is_next) {
+        drs_repeats_forget_partition(d->feed, d->partition);
+    }
+    return !d->feed->loading && drs_repeats_has_had(d->feed, d->partition, d->last.position);
 }
 
 /* --- which ids are taken --- */
@@ -231,6 +258,19 @@ static int look_for_lacks(struct drs_debezium *d, const struct drs_feed_change *
     return 0;
 }
 
+void drs_debezium_check_added_topic(struct drs_debezium *d, const struct drs_feed_change *change)
+{
+    struct chassis_view label = chassis_view_str(change->label);
+    if (label.len == 0 || d->last.is_read || change->truncate || !has_whole_snapshots(d) ||
+        !drs_feed_note_omission(d->feed, (struct drs_omission){.label = label})) {
+        return;
+    }
+    drs_connector_warn_of_label(d->connector, label,
+                                "table '%s' has had no snapshot since its topic was added, so "
+                                "older rows are missing: " DRS_LACKS_REMEDY,
+                                change->label);
+}
+
 static void omit_values(struct drs_debezium *d, const struct drs_feed_change *change)
 {
     const struct drs_envelope_facts *facts = &d->last;
@@ -283,6 +323,7 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
     if (has_snapshots) {
         drs_snapshots_after(&d->snapshots, &change, facts);
     }
+    drs_repeats_note_event(d->feed, d->partition, facts->position);
     return 0;
 }
 
@@ -291,6 +332,7 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
 void drs_debezium_note_gap(struct drs_debezium *d)
 {
     chassis_buf_clear(&d->renewed);
+    chassis_buf_clear(&d->feed->positions);
     drs_snapshots_forget(&d->snapshots);
 }
 

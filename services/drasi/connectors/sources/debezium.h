@@ -7,6 +7,7 @@
 
 #include "drasi/connectors/sources/lacks.h"
 #include "drasi/connectors/sources/snapshots.h"
+#include "drasi/connectors/sources/texts.h"
 
 /* Follows a warning of events that were dropped unread. */
 #define DRS_DEBEZIUM_GAP_ADVICE ", so rows may be missing or stale: " DRS_LACKS_REMEDY
@@ -17,10 +18,13 @@ struct drs_debezium {
     struct drs_feed *feed;
     char origin[17];                /* of the properties that labels and ids depend on */
     struct drs_envelope_facts last; /* of the event that was read last */
+    uint64_t partition; /* set by the source: any number that stands for the order of that event */
     struct drs_lacks lacks;
     struct drs_snapshots snapshots;
 
     /* Private. */
+    struct drs_texts texts;
+    size_t n_cascades;          /* tables that this run has warned of */
     struct chassis_buf labels;  /* the hashes of each label and of its database */
     bool shares_labels;         /* tables of two databases have one */
     struct chassis_buf renewed; /* the hashes of the labels with a snapshot since the last gap */
@@ -36,6 +40,15 @@ int drs_debezium_resume(struct drs_debezium *d, struct chassis_error *err);
 /* As drs_envelope_read. It warns when tables of two databases share a label. */
 bool drs_debezium_read(struct drs_debezium *d, const struct drs_envelope *envelope,
                        struct chassis_arena *arena, struct drs_feed_change *ret_change);
+/* Stores what the event that was read last says of its table: its texts, or a cascading key. */
+int drs_debezium_note_table(struct drs_debezium *d, const struct drs_feed_change *change,
+                            struct chassis_error *err);
+/* True if the event that was read last is to be skipped, because Debezium has sent it before.
+ * `is_next`: no message is missing between the one before and this. */
+bool drs_debezium_skip_repeat(struct drs_debezium *d, bool is_next);
+/* That event is the first of a topic that the source did not begin with. Warns unless it belongs to a
+ * snapshot or is a truncation. */
+void drs_debezium_check_added_topic(struct drs_debezium *d, const struct drs_feed_change *change);
 /* Adds the change that was read last to the feed, which must have no open change set. `ordered`: all
  * events of its table come in their order. */
 int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool ordered,

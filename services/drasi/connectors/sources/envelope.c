@@ -1,5 +1,8 @@
 #include "drasi/connectors/sources/envelope.h"
 
+#include <ctype.h>
+
+#include "base/hash.h"
 #include "base/json_text.h"
 #include "drasi/connectors/sources/row.h"
 
@@ -97,6 +100,63 @@ static struct chassis_view source_text(const struct reading *r, const char *name
     return value.type == DRS_TEXT      ? value.text
            : value.type == DRS_INTEGER ? drs_json_text(value, r->arena)
                                        : chassis_view_str("");
+}
+
+static bool is_mysql(const struct reading *r)
+{
+    return is_among(r->facts.connector, "mysql mariadb");
+}
+
+/* The number that ends the text, as in "binlog.000007" or a GTID; or 0. */
+static uint64_t read_last_number(struct chassis_view text)
+{
+    size_t at = text.len;
+    while (at != 0 && text.data[at - 1] >= '0' && text.data[at - 1] <= '9') {
+        at--;
+    }
+    uint64_t number = 0;
+    return at != text.len && chassis_view_decimal(chassis_view(text.data + at, text.len - at),
+                                                  UINT64_MAX, &number)
+               ? number
+               : 0;
+}
+
+/* PostgreSQL's `sequence` is a text such as ["24023128","24023200"]. It begins with null until the
+ * connector has seen a commit. */
+static uint64_t read_last_commit(const struct reading *r)
+{
+    struct drs_value list;
+    struct chassis_error ignored = {0};
+    struct chassis_view text = source_text(r, "sequence", "iodebeziumsequence");
+    bool is_known = text.len != 0 && drs_json_parse_exact(text, r->arena, &list, &ignored) == 0 &&
+                    list.type == DRS_LIST && list.list.count == 2 &&
+                    list.list.items[0].type == DRS_TEXT;
+    return is_known ? read_last_number(list.list.items[0].text) : 0;
+}
+
+static struct drs_log_position read_position(const struct reading *r)
+{
+    enum { OFFSET_BITS = 40 };
+    struct drs_log_position p = {.time_ms =
+                                     read_last_number(source_text(r, "ts_ms", "iodebeziumtsms"))};
+    if (is_mysql(r)) {
+        uint64_t file = read_last_number(source_text(r, "file", "iodebeziumfile"));
+        uint64_t offset = read_last_number(source_text(r, "pos", "iodebeziumpos"));
+        p.change = file != 0 && offset != 0 ? (file << OFFSET_BITS) + offset : 0;
+        p.gtid = read_last_number(source_text(r, "gtid", "iodebeziumgtid"));
+    } else if (chassis_view_is(r->facts.connector, "postgresql")) {
+        p.commit = read_last_commit(r);
+        p.transaction = read_last_number(source_text(r, "txId", "iodebeziumtxid"));
+        p.change =
+            p.transaction != 0 ? read_last_number(source_text(r, "lsn", "iodebeziumlsn")) : 0;
+    }
+    if (p.change == 0 || p.time_ms == 0) {
+        return (struct drs_log_position){0};
+    }
+    struct chassis_view name = source_text(r, "name", "iodebeziumname");
+    uint64_t server = read_last_number(source_text(r, "server_id", "iodebeziumserverid"));
+    p.log = (chassis_fnv1a(name.data, name.len) + server) << 1 | 1;
+    return p;
 }
 
 static const char *read_source(struct reading *r, struct chassis_view database)
@@ -223,8 +283,7 @@ static const char *read_row(struct reading *r)
     }
     struct drs_map schemas =
         fields_of(drs_map_get(fields_of(r->schema, r->arena), chassis_view_str("after")), r->arena);
-    struct drs_typing typing = {
-        is_among(source_text(r, "connector", "iodebeziumconnector"), "mysql mariadb"), r->arena};
+    struct drs_typing typing = {is_mysql(r), r->arena};
     struct drs_entry *entries = DRS_NEW(r->arena, struct drs_entry, after.map.count);
     size_t n = 0;
     struct chassis_view *kept = DRS_NEW(r->arena, struct chassis_view, after.map.count);
@@ -291,6 +350,52 @@ static bool is_notice(struct drs_value payload)
            has_member(payload, "tableChanges");
 }
 
+static bool is_word_byte(uint8_t byte)
+{
+    return isalnum(byte) || byte == '_';
+}
+
+/* Whether the statement has DELETE or UPDATE, followed by CASCADE or SET NULL. */
+static bool has_cascade(struct chassis_view ddl)
+{
+    struct chassis_view words[3] = {0};
+    for (size_t at = 0; at < ddl.len; at++) {
+        size_t begin = at;
+        while (at < ddl.len && is_word_byte(ddl.data[at])) {
+            at++;
+        }
+        if (at == begin) {
+            continue;
+        }
+        words[0] = words[1];
+        words[1] = words[2];
+        words[2] = chassis_view(ddl.data + begin, at - begin);
+        bool sets_null =
+            chassis_view_is_nocase(words[1], "set") && chassis_view_is_nocase(words[2], "null");
+        struct chassis_view event = words[sets_null ? 0 : 1];
+        if ((sets_null || chassis_view_is_nocase(words[2], "cascade")) &&
+            (chassis_view_is_nocase(event, "delete") || chassis_view_is_nocase(event, "update"))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void read_notice(struct reading *r)
+{
+    struct drs_value time = drs_value_get(r->payload, "ts_ms");
+    struct drs_value ddl = drs_value_get(r->payload, "ddl");
+    if (r->payload.map.count == 1 && time.type == DRS_INTEGER && time.integer > 0 &&
+        time.integer < INT64_MAX / 1000000) {
+        r->facts.heartbeat_ms = time.integer;
+    }
+    if (is_mysql(r) && ddl.type == DRS_TEXT && has_cascade(ddl.text) &&
+        read_source(r, r->facts.database) == NULL) {
+        r->facts.cascading = r->change.label;
+        r->change.label = "";
+    }
+}
+
 bool drs_envelope_read(const struct drs_envelope *envelope, struct drs_value properties,
                        struct chassis_arena *arena, struct drs_feed_change *ret_change,
                        struct drs_envelope_facts *ret_facts)
@@ -310,15 +415,20 @@ bool drs_envelope_read(const struct drs_envelope *envelope, struct drs_value pro
     struct drs_value op = drs_value_get(r.payload, "op");
     op = op.type == DRS_NULL ? drs_value_get(r.attributes, "iodebeziumop") : op;
     bool wanted = true;
+    r.facts.connector = source_text(&r, "connector", "iodebeziumconnector");
     r.facts.database = source_text(&r, "db", "iodebeziumdb");
     if (op.type == DRS_TEXT) {
         wanted = !chassis_view_is(op.text, "m");
         problem = wanted ? read_change(&r, op.text, r.facts.database) : NULL;
+        if (wanted && !chassis_view_is(op.text, "r") && !r.facts.is_read) {
+            r.facts.position = read_position(&r);
+        }
     } else if (problem == NULL && r.payload.type == DRS_NULL) {
         r.facts.tombstone = true;
         problem = read_key(&r);
         wanted = problem != NULL || r.change.id.len != 0;
     } else if (is_notice(r.payload)) {
+        read_notice(&r);
         wanted = false;
     } else {
         read_key(&r); /* its element would be stale */

@@ -28,8 +28,21 @@ enum drs_snapshot_mark {
     DRS_SNAPSHOT_LAST
 };
 
+/* Where a streamed change stands in the log of PostgreSQL, MySQL or MariaDB. */
+struct drs_log_position {
+    uint64_t log;         /* a hash of the names of connector and server; 0: there is no position */
+    uint64_t commit;      /* PostgreSQL: the LSN of the commit before its own */
+    uint64_t transaction; /* PostgreSQL: its id. The log of MySQL does not interleave them */
+    uint64_t change;      /* its own LSN, or its file and offset */
+    uint64_t gtid;        /* MySQL: its number, or 0 */
+    uint64_t time_ms;
+};
+
 struct drs_envelope_facts {
-    struct chassis_view database;
+    struct chassis_view connector, database;
+    struct drs_log_position position;
+    int64_t heartbeat_ms;  /* when a heartbeat was sent, or 0 */
+    const char *cascading; /* the label of a table that gets a cascading foreign key, or NULL */
     enum drs_snapshot_mark snapshot;
     bool is_outermost; /* the mark is that of the first or last row of all tables */
     bool tombstone;

@@ -23,7 +23,9 @@ enum {
     FIELD(origin, U64, 1, 0)                                                                       \
     RECORD(at, drs_feed_offset, 1)                                                                 \
     FIELD(state, BYTES, 1, 0)                                                                      \
-    FIELD(has_changes, BOOL, 2, 0)
+    FIELD(has_changes, BOOL, 2, 0)                                                                 \
+    FIELD(positions, BYTES, 3, 0)                                                                  \
+    FIELD(first_topics, BYTES, 3, 0)
 RECORD_DEFINE(stored, 0, "state of a source", STORED);
 
 struct drs_feed_entry {
@@ -53,13 +55,16 @@ static int read_progress(struct chassis_txn *txn, void *data, struct chassis_err
     f->held = f->split = progress.held;
     f->n_waits = progress.waits.n;
     f->has_changes = drs_feed_is_marked(progress.state);
-    f->loaded = progress.loaded &&
-                record_decode(&stored_layout, progress.state, NULL, &stored, &ignored) == 0 &&
-                (stored.origin == f->origin || f->adapts);
+    bool is_stored = record_decode(&stored_layout, progress.state, NULL, &stored, &ignored) == 0;
+    f->loaded = progress.loaded && is_stored && (stored.origin == f->origin || f->adapts);
+    if (is_stored) {
+        chassis_buf_append_view(&f->first_topics, stored.first_topics);
+    }
     if (f->loaded) {
         f->moved = stored.origin != f->origin;
         f->read = f->closed = f->committed = stored.at;
         chassis_buf_append_view(&f->state, stored.state);
+        chassis_buf_append_view(&f->positions, stored.positions);
     }
     chassis_arena_fini(&arena);
     return rc;
@@ -89,6 +94,8 @@ void drs_feed_close(struct drs_feed *f)
     }
     free(f->entries);
     chassis_buf_fini(&f->state);
+    chassis_buf_fini(&f->positions);
+    chassis_buf_fini(&f->first_topics);
     chassis_arena_fini(&f->arena);
 }
 
@@ -185,9 +192,16 @@ static struct drs_feed_entry entry_of(const struct drs_feed *f,
 
 static struct chassis_view encode_state(const struct drs_feed *f, struct chassis_buf *out)
 {
-    struct stored stored = {f->origin, f->closed, chassis_buf_view(&f->state), f->has_changes};
+    struct stored stored = {f->origin,
+                            f->closed,
+                            chassis_buf_view(&f->state),
+                            f->has_changes,
+                            chassis_buf_view(&f->positions),
+                            chassis_buf_view(&f->first_topics)};
+    bool is_longer = f->positions.len + f->first_topics.len != 0 &&
+                     chassis_consensus_version(f->connector->consensus) >= DRS_ENGINE_PRESENT;
     /* An older release loads a marked source again, and goes on with any other. */
-    record_encode(&stored_layout, f->has_changes ? 2 : 1, &stored, out);
+    record_encode(&stored_layout, is_longer ? 3 : f->has_changes ? 2 : 1, &stored, out);
     return chassis_buf_view(out);
 }
 
@@ -414,6 +428,7 @@ int drs_feed_begin_load(struct drs_feed *f, struct chassis_error *err)
     f->position = (struct drs_position){.load = f->position.load + 1};
     f->read = (struct drs_feed_offset){0};
     f->omissions.n = f->omissions_stored = 0;
+    chassis_buf_clear(&f->positions);
     chassis_log_info(f->connector->log, "loading", chassis_f_u64("load", f->position.load));
     return propose_load(f, DRS_LOAD_BEGIN, err);
 }

@@ -69,6 +69,9 @@ struct drs_feed {
     /* Set by the source. */
     struct drs_feed_offset read; /* it moves this behind each change that it has added */
     struct chassis_buf state;    /* stored with every command */
+    /* Stored too, from DRS_ENGINE_PRESENT on. The first belongs to repeats.h. The second has the
+     * hashes of the topics that the source began with, and outlasts a load. */
+    struct chassis_buf positions, first_topics;
     /* A dead change removes its element, which a load would not bring either. An element that is
      * too large loses its largest values instead. */
     bool mirrors;
