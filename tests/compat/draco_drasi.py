@@ -14,6 +14,7 @@ from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
+import debezium_state  # noqa: E402
 from consumers import becomes, says  # noqa: E402
 from debezium import ORDERS, event, publish_to, shows, snapshot  # noqa: E402
 from draco import Hub, place_rsa_key, put, refuses  # noqa: E402
@@ -505,7 +506,10 @@ def an_open_snapshot_goes_on(running):
         check("'orders'" not in warnings, f"its table has no warning: {warnings}")
         check(("values of 'more' in 'lines'" in warnings) != expected["truncated"],
               "the other table keeps its own, which 0.8.0 did not store")
-        if "late" in expected and (ALL or archive.endswith("killed.tar.xz")):  # it waits for a grace period
+        if "positions" in expected:
+            debezium_state.go_on(running, api, expected["positions"])
+        is_sample = archive.endswith("killed.tar.xz") and "positions" not in expected
+        if "late" in expected and (ALL or is_sample):  # it waits for a grace period
             late_timer_goes_on(api)
 
 
@@ -530,6 +534,7 @@ def make_debezium(running):
         directory = running.directory("compat")
         broker, api, publish = start_debezium(running, directory)
         expected = {"late": store_late_timer(broker, api), **store_open_snapshot(broker, api, publish)}
+        expected["positions"] = debezium_state.store(running, api)
         Path(directory, "expected.json").write_text(json.dumps(expected))
         api.node.stop(how)
         broker.stop()
