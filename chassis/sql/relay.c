@@ -15,12 +15,12 @@
 
 #include "broker/broker.h"
 #include "broker/kafka/settings.h"
-#include "sql/holds.h"
+#include "sql/batch.h"
 #include "sql/internal.h"
 #include "sql/sent.h"
 
 enum {
-    BATCH_EVENTS = 256,
+    BATCH_EVENTS = SQL_BATCH_EVENTS,
     BATCH_BYTES = 4 << 20,
     SMALL_BYTES = BATCH_BYTES / BATCH_EVENTS, /* a larger event is read by a statement of its own */
     RANGE_EVENTS = 4 * BATCH_EVENTS,          /* that are expected in the numbers of one read */
@@ -36,14 +36,6 @@ enum {
     LATE_MS = 10000,
 };
 
-struct sent {
-    struct sql_relay *relay;
-    int64_t n, stored_ms, retry_ms;
-    uint64_t key; /* 0 = its order does not matter */
-    int status;   /* CHASSIS_BUSY: it waits behind another event */
-    bool is_sent;
-};
-
 struct sql_relay {
     struct sql_database *db;
     struct chassis_broker *broker; /* NULL = it has no URL */
@@ -52,8 +44,8 @@ struct sql_relay {
     uint64_t locked_ns, sent_ns, measured_ns;
     int64_t cursor, last; /* the pass has sent up to `cursor`, and is over at `last` */
     int64_t distance;     /* between the numbers of the last read, on average */
-    struct sent batch[BATCH_EVENTS];
-    size_t n_batch;
+    struct sql_batch batch;
+    struct chassis_arena arena; /* has the events of the batch */
     bool keeps_order; /* of each key */
     struct sql_holds holds;
     int64_t singly_until; /* the events up to this number are sent one by one */
@@ -71,6 +63,7 @@ struct sql_relay *sql_relay_new(struct sql_database *db)
     struct chassis_label name = {"name", db->name};
     struct sql_relay *r = chassis_base_zalloc(sizeof *r);
     r->db = db;
+    chassis_arena_init(&r->arena, NULL, 0, 0);
     r->broker = db->c->brokers[0].broker;
     r->keeps_order =
         r->broker != NULL &&
@@ -101,6 +94,7 @@ void sql_relay_free(struct sql_relay *r)
     if (r != NULL) {
         unlock(r);
         sql_holds_clear(&r->holds);
+        chassis_arena_fini(&r->arena);
         chassis_buf_fini(&r->lock_name);
         free(r);
     }
@@ -111,9 +105,8 @@ void sql_relay_committed(struct sql_relay *r)
     r->wanted = true;
 }
 
-static void on_answer(int status, const char *text, void *data)
+static void note_answer(struct sql_outgoing *sent, int status, const char *text)
 {
-    struct sent *sent = data;
     struct sql_relay *r = sent->relay;
     sent->status = status;
     if (status == 0) {
@@ -124,6 +117,12 @@ static void on_answer(int status, const char *text, void *data)
                          chassis_f_str("database", r->db->name), chassis_f_i64("n", sent->n),
                          chassis_f_code(status), chassis_f_str("error", text));
     }
+}
+
+static void on_answer(int status, const char *text, void *data)
+{
+    struct sql_relay *r = ((struct sql_outgoing *)data)->relay;
+    note_answer(data, status, text);
     if (--r->unanswered == 0) {
         sql_keeper_wake(r->db);
     }
@@ -132,7 +131,7 @@ static void on_answer(int status, const char *text, void *data)
 enum column { COLUMN_N, COLUMN_STORED_MS, COLUMN_RETRY_MS, COLUMN_EVENT, COLUMN_LAST };
 
 /* An event also waits if another process has postponed it. Its moment then becomes ours. */
-static bool must_wait(struct sql_relay *r, const struct sent *sent)
+static bool must_wait(struct sql_relay *r, const struct sql_outgoing *sent)
 {
     int64_t now_ms = sql_now_ms();
     bool is_postponed = sent->retry_ms > now_ms && sent->retry_ms <= now_ms + RETRY_MAX_MS;
@@ -142,39 +141,57 @@ static bool must_wait(struct sql_relay *r, const struct sent *sent)
     return is_postponed || sql_holds_block(&r->holds, sent->key, sent->n);
 }
 
-/* False: the broker's client is full, and the event is no part of the batch. */
-static bool publish(struct sql_relay *r, const struct chassis_sql_value *row,
-                    struct chassis_view encoded, struct chassis_arena *arena)
+static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chassis_sql_value *row,
+                                          struct chassis_view encoded)
 {
-    struct sent *sent = &r->batch[r->n_batch];
+    struct sql_outgoing *s = &r->batch.items[r->batch.n++];
     struct chassis_error err = {0};
-    struct chassis_event event = {0};
-    *sent = (struct sent){.relay = r,
-                          .n = row[COLUMN_N].i64,
-                          .stored_ms = row[COLUMN_STORED_MS].i64,
-                          .retry_ms = row[COLUMN_RETRY_MS].i64};
-    int rc = broker_decode_bytes(encoded, arena, &event, &err);
-    sent->key = rc == 0 && r->keeps_order ? sql_hash_key(&event) : 0;
-    if (r->keeps_order && must_wait(r, sent)) {
-        sent->status = CHASSIS_BUSY;
-        sql_holds_add(&r->holds, sent->key, sent->n);
-        r->n_batch++;
-        return true;
+    struct chassis_event *event = chassis_arena_alloc(&r->arena, sizeof *event);
+    *event = (struct chassis_event){0};
+    int rc = broker_decode_bytes(encoded, &r->arena, event, &err);
+    *s = (struct sql_outgoing){.relay = r,
+                               .n = row[COLUMN_N].i64,
+                               .stored_ms = row[COLUMN_STORED_MS].i64,
+                               .retry_ms = row[COLUMN_RETRY_MS].i64,
+                               .event = event,
+                               .size = encoded.len,
+                               .key = rc == 0 && r->keeps_order ? sql_hash_key(event) : 0};
+    if (r->keeps_order && must_wait(r, s)) {
+        s->state = SQL_KEPT;
+        s->status = CHASSIS_BUSY;
+        sql_holds_add(&r->holds, s->key, s->n);
+    } else if (rc != 0) {
+        s->state = SQL_KEPT;
+        note_answer(s, rc, err.text);
     }
-    r->unanswered++;
-    rc = rc == 0 ? chassis_publish(r->broker, &event, &broker_caller_resends, on_answer, sent, &err)
-                 : rc;
-    if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
-        r->unanswered--;
-        return false;
+    return s;
+}
+
+/* Ends early if the broker's client is full, or refuses an event that has a key. Returns false if the
+ * client has room for none. */
+static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, size_t n)
+{
+    struct chassis_error err = {0};
+    r->unanswered = 1; /* this function */
+    for (size_t i = 0; i < n; i++) {
+        struct sql_outgoing *s = wave[i];
+        CHASSIS_ASSERT(s->state == SQL_UNSENT);
+        r->unanswered++;
+        int rc = chassis_publish(r->broker, s->event, &broker_caller_resends, on_answer, s, &err);
+        if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
+            r->unanswered--;
+            break;
+        }
+        s->state = rc == 0 ? SQL_SENT : SQL_KEPT;
+        if (rc != 0) {
+            on_answer(rc, err.text, s);
+        }
+        if (rc != 0 && s->key != 0) {
+            break;
+        }
     }
-    r->n_batch++;
-    sent->is_sent = rc == 0;
-    if (rc != 0) {
-        sql_holds_add(&r->holds, sent->key, sent->n);
-        on_answer(rc, err.text, sent);
-    }
-    return true;
+    r->unanswered--;
+    return wave[0]->state != SQL_UNSENT;
 }
 
 static bool is_in_pass(const struct sql_relay *r)
@@ -226,10 +243,9 @@ static int64_t distance_of(const struct chassis_sql_result *rows)
     return MIN(span / (int64_t)steps, DISTANCE_MAX);
 }
 
-/* Publishes the rows in order, until the batch or the broker's client is full. */
-static int publish_rows(struct sql_relay *r, const struct chassis_sql_result *rows,
-                        struct sql_wait *wait, struct chassis_arena *arena,
-                        struct chassis_error *why)
+/* Adds the rows in order, until the batch is full. */
+static int add_rows(struct sql_relay *r, const struct chassis_sql_result *rows,
+                    struct sql_wait *wait, struct chassis_error *why)
 {
     size_t bytes = 0;
     for (size_t i = 0; i < rows->n_rows && bytes < BATCH_BYTES; i++) {
@@ -239,7 +255,7 @@ static int publish_rows(struct sql_relay *r, const struct chassis_sql_result *ro
             struct chassis_sql_result large = {0};
             int rc = sql_run(
                 wait, CHASSIS_SQL("SELECT event FROM draft_outbox WHERE n = $1", row[COLUMN_N].i64),
-                arena, &large, why);
+                &r->arena, &large, why);
             if (rc != 0) {
                 return rc;
             }
@@ -248,14 +264,12 @@ static int publish_rows(struct sql_relay *r, const struct chassis_sql_result *ro
             }
             encoded = large.cells[0].view;
         }
-        if (!publish(r, row, encoded, arena)) {
-            break;
-        }
+        const struct sql_outgoing *added = add_row(r, row, encoded);
         bytes += encoded.len;
         r->cursor = row[COLUMN_N].i64;
         if (r->cursor > r->singly_until) {
             r->singly_until = 0;
-        } else if (r->batch[r->n_batch - 1].is_sent) {
+        } else if (added->state == SQL_UNSENT) {
             break;
         }
     }
@@ -289,12 +303,55 @@ static int review_holds(struct sql_relay *r, struct sql_wait *wait, struct chass
     return rc;
 }
 
+/* While a batch is unanswered. Kafka's client cannot take it back, so whatever another process sent
+ * would come before it. */
+static void tend_lock(struct sql_relay *r, struct sql_wait *wait)
+{
+    struct chassis_error why = {0};
+    uint64_t waited_ms = (chassis_os_monotonic_ns() - r->sent_ns) / CHASSIS_NS_PER_MS;
+    if (!r->keeps_order) {
+        if (waited_ms > HOLD_MS) {
+            end_pass(r); /* another process may reach the broker */
+        }
+    } else if (r->lock != NULL && r->db->engine->remote && waited_ms > RELOCK_MS &&
+               sql_script(r->lock, "SELECT 1", wait, NULL, &why) != 0) {
+        chassis_log_warn(r->db->log,
+                         "the outbox has lost its lock while Kafka does not answer: some events "
+                         "may arrive again, after later ones",
+                         chassis_f_str("database", r->db->name), chassis_f_err(&why));
+        end_pass(r);
+    }
+}
+
+/* Sends the next waves, as far as the earlier ones are answered. Returns whether all are. Without the
+ * lock or room in the broker's client, the rest is left to a new pass. */
+static bool send_waves(struct sql_relay *r, struct sql_wait *wait)
+{
+    struct sql_outgoing *wave[BATCH_EVENTS];
+    while (r->unanswered == 0) {
+        size_t n = sql_batch_choose_wave(&r->batch, wave);
+        if (n == 0) {
+            chassis_arena_fini(&r->arena);
+            chassis_arena_init(&r->arena, NULL, 0, 0);
+            return true;
+        }
+        tend_lock(r, wait);
+        if (r->lock == NULL || !send_wave(r, wave, n)) {
+            sql_batch_drop_unsent(&r->batch);
+            r->cursor = r->last = 0;
+        }
+        if (r->batch.n == 0) {
+            unlock(r);
+        }
+    }
+    return false;
+}
+
 /* `ret_idle`: nothing was found that is due. */
 static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle,
                       struct chassis_error *why)
 {
     struct chassis_sql_result rows = {0};
-    struct chassis_arena arena;
     if (r->lock == NULL) {
         int rc = sql_lock((const char *)r->lock_name.data, FROZEN_MS, wait, &r->lock, why);
         if (rc != 0) {
@@ -304,41 +361,18 @@ static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle
         r->locked_ns = chassis_os_monotonic_ns();
         CHASSIS_TRY(r->keeps_order ? review_holds(r, wait, why) : 0);
     }
-    r->sent_ns = chassis_os_monotonic_ns();
-    chassis_arena_init(&arena, NULL, 0, 0);
-    int rc = read_batch(r, wait, &arena, &rows, why);
-    r->unanswered = 1; /* this function */
+    int rc = read_batch(r, wait, &r->arena, &rows, why);
     if (rc == 0) {
         r->distance = distance_of(&rows);
-        rc = publish_rows(r, &rows, wait, &arena, why);
+        rc = add_rows(r, &rows, wait, why);
     }
-    r->unanswered--;
-    chassis_arena_fini(&arena);
-    if (r->n_batch == 0) {
+    r->sent_ns = chassis_os_monotonic_ns();
+    (void)send_waves(r, wait);
+    if (r->batch.n == 0) {
         end_pass(r);
     }
     *ret_idle = rc == 0 && rows.n_rows == 0;
     return rc;
-}
-
-/* The condition for the numbers that the broker has taken. A range costs far less than a list. */
-static void write_numbers(const struct sql_relay *r, struct chassis_buf *rows)
-{
-    const struct sent *end = r->batch + r->n_batch, *s = r->batch;
-    while (s < end && s->status == 0 && s->n - r->batch->n == s - r->batch) {
-        s++;
-    }
-    if (s == end) {
-        chassis_buf_printf(rows, "n BETWEEN %" PRId64 " AND %" PRId64, r->batch->n, end[-1].n);
-        return;
-    }
-    chassis_buf_append_str(rows, "n IN (NULL");
-    for (s = r->batch; s < end; s++) {
-        if (s->status == 0) {
-            chassis_buf_printf(rows, ",%" PRId64, s->n);
-        }
-    }
-    chassis_buf_append_str(rows, ")");
 }
 
 /* The time of storing must match too. A standby that lacks the last events gives their numbers to new
@@ -346,10 +380,10 @@ static void write_numbers(const struct sql_relay *r, struct chassis_buf *rows)
 static void write_deletion(const struct sql_relay *r, struct chassis_buf *script)
 {
     struct chassis_buf rows = {0};
-    write_numbers(r, &rows);
+    sql_batch_write_numbers(&r->batch, &rows);
     chassis_buf_append_str(&rows, " AND stored_ms IN (NULL");
-    for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
-        if (s == r->batch || s->stored_ms != s[-1].stored_ms) {
+    for (const struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
+        if (s == r->batch.items || s->stored_ms != s[-1].stored_ms) {
             chassis_buf_printf(&rows, ",%" PRId64, s->stored_ms);
         }
     }
@@ -360,7 +394,7 @@ static void write_deletion(const struct sql_relay *r, struct chassis_buf *script
 }
 
 /* The longer a refused event has waited, the rarer its attempts. */
-static int64_t choose_retry_ms(const struct sent *s)
+static int64_t choose_retry_ms(const struct sql_outgoing *s)
 {
     int64_t now_ms = sql_now_ms();
     return now_ms + MIN(MAX(now_ms - s->stored_ms, RETRY_MIN_MS), RETRY_MAX_MS);
@@ -368,7 +402,7 @@ static int64_t choose_retry_ms(const struct sent *s)
 
 static void write_postponements(const struct sql_relay *r, struct chassis_buf *script)
 {
-    for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
+    for (const struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
         int64_t retry_ms = r->keeps_order ? r->holds.until_ms : choose_retry_ms(s);
         if (s->status != 0 && s->retry_ms != retry_ms) {
             chassis_buf_printf(
@@ -378,27 +412,13 @@ static void write_postponements(const struct sql_relay *r, struct chassis_buf *s
     }
 }
 
-/* Kafka refuses all records of a request for one bad one. If several were refused so, it returns the
- * number of the last, else 0. */
-static int64_t find_last_suspect(const struct sql_relay *r)
-{
-    int64_t last = 0, n = 0;
-    for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
-        if (s->is_sent &&
-            (s->status == CHASSIS_INVALID_ARGUMENT || s->status == CHASSIS_TOO_LARGE)) {
-            last = s->n;
-            n++;
-        }
-    }
-    return n > 1 ? last : 0;
-}
-
-/* Holds the keys of refused events, unless those are suspects. An event that Kafka has taken behind
- * a refused one stays too, so that it is sent again after it. */
+/* Holds the keys of refused events, unless those are suspects. Kafka may refuse an event that
+ * needed no trial, and take a later one. That one stays too, so that it is sent again after it. */
 static void hold_refused(struct sql_relay *r)
 {
-    struct sql_holds of_batch = {0}, *holds = find_last_suspect(r) != 0 ? &of_batch : &r->holds;
-    for (struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
+    struct sql_holds of_batch = {0},
+                     *holds = sql_batch_find_last_suspect(&r->batch) != 0 ? &of_batch : &r->holds;
+    for (struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
         if (s->status == 0 && sql_holds_block(holds, s->key, s->n)) {
             s->status = CHASSIS_BUSY;
         }
@@ -413,13 +433,13 @@ static void hold_refused(struct sql_relay *r)
 /* After the outcome is stored. Suspects are not postponed, but sent again one by one. */
 static void note_held_rows(struct sql_relay *r)
 {
-    int64_t suspect = find_last_suspect(r);
+    int64_t suspect = sql_batch_find_last_suspect(&r->batch);
     if (suspect != 0) {
         r->singly_until = suspect;
-        r->cursor = r->batch->n - 1; /* a new pass would try all earlier ones again */
+        r->cursor = r->batch.items->n - 1; /* a new pass would try all earlier ones again */
         return;
     }
-    for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
+    for (const struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
         if (s->status != 0) {
             r->holds.n_rows++;
             r->holds.last = MAX(r->holds.last, s->n);
@@ -438,7 +458,7 @@ static int store_outcome(const struct sql_relay *r, struct sql_slot *slot, struc
                                     : relaxed ? "PRAGMA synchronous = NORMAL; BEGIN;"
                                               : "BEGIN;");
     write_deletion(r, &script);
-    if (!r->keeps_order || find_last_suspect(r) == 0) {
+    if (!r->keeps_order || sql_batch_find_last_suspect(&r->batch) == 0) {
         write_postponements(r, &script);
     }
     chassis_buf_append_str(&script, relaxed ? "COMMIT; PRAGMA synchronous = FULL" : "COMMIT");
@@ -465,7 +485,7 @@ static int settle_batch(struct sql_relay *r, struct sql_wait *wait, struct chass
     if (rc == 0 && r->keeps_order) {
         note_held_rows(r);
     }
-    r->n_batch = rc == 0 ? 0 : r->n_batch;
+    r->batch.n = rc == 0 ? 0 : r->batch.n;
     if (!is_in_pass(r) ||
         chassis_os_monotonic_ns() - r->locked_ns > RELOCK_MS * CHASSIS_NS_PER_MS) {
         unlock(r);
@@ -515,35 +535,15 @@ static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error
     return rc;
 }
 
-/* While a batch is unanswered. Kafka's client cannot take it back, so whatever another process sent
- * would come before it. */
-static void tend_lock(struct sql_relay *r, struct sql_wait *wait)
-{
-    struct chassis_error why = {0};
-    uint64_t waited_ms = (chassis_os_monotonic_ns() - r->sent_ns) / CHASSIS_NS_PER_MS;
-    if (!r->keeps_order) {
-        if (waited_ms > HOLD_MS) {
-            end_pass(r); /* another process may reach the broker */
-        }
-    } else if (r->lock != NULL && r->db->engine->remote && waited_ms > RELOCK_MS &&
-               sql_script(r->lock, "SELECT 1", wait, NULL, &why) != 0) {
-        chassis_log_warn(r->db->log,
-                         "the outbox has lost its lock while Kafka does not answer: some events "
-                         "may arrive again, after later ones",
-                         chassis_f_str("database", r->db->name), chassis_f_err(&why));
-        end_pass(r);
-    }
-}
-
 static int step(struct sql_relay *r, enum sql_relay_state *ret_state, struct chassis_error *why)
 {
     struct sql_wait wait = sql_wait_for(r->db, r->db->settings.timeout_ms, sql_keeper_stopped);
-    if (r->unanswered != 0) {
+    if (!send_waves(r, &wait)) {
         *ret_state = SQL_RELAY_PUBLISHING;
         tend_lock(r, &wait);
         return measure_is_due(r) ? look(r, &wait, why) : 0;
     }
-    int rc = r->n_batch != 0 ? settle_batch(r, &wait, why) : 0;
+    int rc = r->batch.n != 0 ? settle_batch(r, &wait, why) : 0;
     if (rc == 0 && r->lock == NULL) {
         rc = sql_sent_maintain(&r->kept, &wait, why);
     }
@@ -561,7 +561,7 @@ static int step(struct sql_relay *r, enum sql_relay_state *ret_state, struct cha
     bool idle = false;
     rc = send_batch(r, &wait, &idle, why);
     *ret_state = r->unanswered != 0        ? SQL_RELAY_PUBLISHING
-                 : r->n_batch != 0 || idle ? SQL_RELAY_MORE
+                 : r->batch.n != 0 || idle ? SQL_RELAY_MORE
                                            : SQL_RELAY_WAITING;
     return rc;
 }

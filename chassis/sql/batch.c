@@ -1,0 +1,101 @@
+#include "sql/batch.h"
+
+#include <inttypes.h>
+
+static void keep_behind_refused(struct sql_batch *b)
+{
+    struct sql_holds refused = {0};
+    for (struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
+        if (s->state == SQL_UNSENT && sql_holds_block(&refused, s->key, s->n)) {
+            s->state = SQL_KEPT;
+            s->status = CHASSIS_BUSY;
+        } else if (s->status != 0) {
+            sql_holds_add(&refused, s->key, s->n);
+        }
+    }
+    sql_holds_clear(&refused);
+}
+
+/* The type chooses the topic, and a topic may limit the size or demand a key. */
+static bool needs_trial(const struct sql_batch *b, const struct sql_outgoing *s)
+{
+    for (const struct sql_outgoing *t = b->items; s->key != 0 && t < b->items + b->n; t++) {
+        if (t->state == SQL_SENT && t->status == 0 && t->size >= s->size &&
+            chassis_view_eq(t->event->type, s->event->type)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static size_t list_wave(struct sql_batch *b, bool is_trial, struct sql_outgoing **wave)
+{
+    struct sql_holds waiting = {0};
+    size_t n = 0;
+    for (struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
+        if (s->state != SQL_UNSENT || sql_holds_block(&waiting, s->key, s->n)) {
+            continue;
+        }
+        bool is_sent = is_trial || !needs_trial(b, s);
+        if (is_sent) {
+            wave[n++] = s;
+        }
+        if (is_trial || !is_sent) {
+            sql_holds_add(&waiting, s->key, s->n);
+        }
+    }
+    sql_holds_clear(&waiting);
+    return n;
+}
+
+/* The two kinds are never mixed, because one bad event makes Kafka refuse its neighbours. */
+size_t sql_batch_choose_wave(struct sql_batch *b, struct sql_outgoing *wave[SQL_BATCH_EVENTS])
+{
+    keep_behind_refused(b);
+    size_t n = list_wave(b, false, wave);
+    return n != 0 ? n : list_wave(b, true, wave);
+}
+
+void sql_batch_drop_unsent(struct sql_batch *b)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < b->n; i++) {
+        if (b->items[i].state != SQL_UNSENT) {
+            b->items[n++] = b->items[i];
+        }
+    }
+    b->n = n;
+}
+
+int64_t sql_batch_find_last_suspect(const struct sql_batch *b)
+{
+    int64_t last = 0, n = 0;
+    for (const struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
+        if (s->state == SQL_SENT &&
+            (s->status == CHASSIS_INVALID_ARGUMENT || s->status == CHASSIS_TOO_LARGE)) {
+            last = s->n;
+            n++;
+        }
+    }
+    return n > 1 ? last : 0;
+}
+
+/* A range costs far less than a list. */
+void sql_batch_write_numbers(const struct sql_batch *b, struct chassis_buf *rows)
+{
+    const struct sql_outgoing *end = b->items + b->n, *s = b->items;
+    while (s < end && s->status == 0 && s->n - b->items->n == s - b->items) {
+        s++;
+    }
+    if (s == end) {
+        chassis_buf_printf(rows, "n BETWEEN %" PRId64 " AND %" PRId64, b->items->n, end[-1].n);
+        return;
+    }
+    chassis_buf_append_str(rows, "n IN (NULL");
+    for (s = b->items; s < end; s++) {
+        if (s->status == 0) {
+            chassis_buf_printf(rows, ",%" PRId64, s->n);
+        }
+    }
+    chassis_buf_append_str(rows, ")");
+}

@@ -1,0 +1,40 @@
+/* A batch of the outbox, and which of its events may be sent together. Pure.
+ *
+ * Kafka may refuse an event and take the next one of its key. So a batch is sent in waves, and each wave
+ * waits for its answers. A trial has the first unsent event of each key. Once Kafka has taken an event,
+ * those of its type that are no larger need no trial. So a busy key costs few waves.
+ * Threads: one owner. The broker's thread writes the status of an event while its wave is unanswered.
+ */
+#ifndef CHASSIS_SQL_BATCH_H
+#define CHASSIS_SQL_BATCH_H
+
+#include "sql/holds.h"
+
+enum { SQL_BATCH_EVENTS = 256 };
+
+struct sql_outgoing {
+    struct sql_relay *relay;
+    int64_t n, stored_ms, retry_ms;
+    const struct chassis_event *event; /* until the last wave is answered */
+    size_t size;
+    uint64_t key; /* 0 = its order does not matter */
+    enum { SQL_UNSENT, SQL_SENT, SQL_KEPT /* the broker does not get it */ } state;
+    int status; /* CHASSIS_BUSY: it waits behind another event */
+};
+
+struct sql_batch {
+    struct sql_outgoing items[SQL_BATCH_EVENTS];
+    size_t n;
+};
+
+/* Keeps back the events behind a refused one of their key. Then lists the next wave, and returns its
+ * size; 0 = no event is unsent. All earlier waves are answered. */
+size_t sql_batch_choose_wave(struct sql_batch *b, struct sql_outgoing *wave[SQL_BATCH_EVENTS]);
+void sql_batch_drop_unsent(struct sql_batch *b);
+/* Kafka refuses all records of a request for one bad one. If several were refused so, it returns the
+ * number of the last, else 0. */
+int64_t sql_batch_find_last_suspect(const struct sql_batch *b);
+/* Writes the condition for the numbers that the broker has taken. The batch is not empty. */
+void sql_batch_write_numbers(const struct sql_batch *b, struct chassis_buf *rows);
+
+#endif
