@@ -10,6 +10,8 @@ debezium_version=3.7.1.Final
 debezium_sum=94fda574faf564e22c8d999c50fea2ae00bb724ce2785189335d6c59bfc48be3 # likewise
 cloudevents_version=4.0.1 # Java's SDK
 cloudevents_sum=d053d1c6dadfcaa626868287b2b72e30e2122737002424070e73ce5f4ac72ed9 # likewise
+spring_version=4.2.0 # Spring for Apache Kafka
+spring_sum=1c3d0ff8651d71058f0e508a3eaad01341dd1f2455d41397a2f143bdf9d731d8 # likewise
 
 # Since 1.21, go fetches the compiler that it needs.
 has_recent_go() {
@@ -26,6 +28,7 @@ brokers_install() {
         broker_install kafka "$kafka_version" "$kafka_sum"
         broker_install debezium "$debezium_version" "$debezium_sum"
         broker_install cloudevents "$cloudevents_version" "$cloudevents_sum"
+        broker_install spring "$spring_version" "$spring_sum"
     else
         say "the tests against Kafka $kafka_version and Debezium are skipped: they need mvn and Java 17"
     fi
@@ -63,6 +66,9 @@ kafka_print_sum() { jars_print_sum "$1"; }
 
 cloudevents_fetch() { jars_fetch cloudevents "$cloudevents_version" "$1"; }
 cloudevents_print_sum() { jars_print_sum "$1"; }
+
+spring_fetch() { jars_fetch spring "$spring_version" "$1"; }
+spring_print_sum() { jars_print_sum "$1"; }
 
 # Connect brings its own libraries. Second copies in the plugin would clash with them.
 debezium_fetch() {

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A service beside Java's CloudEvents SDK, and the guide's move from Catalyst to Kafka under load."""
+"""A service beside Java's CloudEvents SDK and Spring, and the guide's move to Kafka under load."""
 import re
 from pathlib import Path
 
@@ -21,18 +21,44 @@ def start_kafka(running):
     return kafka
 
 
+def run_java(source, library, *words):
+    argv = java(str(Path(__file__).with_name(source)), *map(str, words))
+    argv[argv.index("-cp") + 1] = f"{library}/libs/*:" + argv[argv.index("-cp") + 1]
+    return run(argv, seconds=PATIENCE, env={"LC_ALL": "C.UTF-8"})
+
+
+def spring_shares_topics(running, kafka, spring):
+    kafka.create("prod.placed")
+    kafka.create("prod.checked")
+    member = start(running, "beside_spring", f"kafka://{kafka.url}",
+                   f"{KEY}topics=plain:order.changed=prod.placed,order.checked=prod.checked",
+                   types="order.changed", group="checker")
+    member.publish("order.checked", b'{"id":"o8","cents":99}', subject="o8",
+                   datacontenttype="application/json")
+    member.publish("order.checked", subject="o8")
+    done = run_java("SpringNeighbour.java", spring, kafka.url, "prod.placed", "prod.checked", 2)
+    check(done.out.splitlines() == ["o8 Placed[id=o8, cents=99]", "o8 null"],
+          f"Spring reads our event, and one without data as a tombstone: {done.out}{done.err[:2000]}")
+    member.event(data=b"")
+    key = {"recordkeybase64": "AAAAAAAAAAc="}
+    found = [(e["data"], e["attributes"]) for e in member.events(type="order.changed")]
+    check(found == [(b'{"id":"o7","cents":250}', key | {"headertypeid": "SpringNeighbour$Placed"}),
+                    (b'{"id":"o7"}', key | {"headertypeid": "SpringNeighbour$Cancelled"}), (b"", key)],
+          f"a handler gets the class and the binary key of Spring's records: {found}")
+    check(not member.problems(), "and none is skipped")
+
+
 @heavy("Java")
 def java_understands_us(running):
-    sdk = installed("cloudevents", "mvn and java")
+    sdk, spring = (installed(name, "mvn and java") for name in ("cloudevents", "spring"))
     kafka = start_kafka(running)
+    spring_shares_topics(running, kafka, spring)
     courier = start(running, "courier", f"kafka://{kafka.url}", f"{KEY}topics=*=orders", types="order.*",
                     group="ours")
     for n in range(KEYS):
         key = {"subject": f"kéy{n}"} if n % 2 else {"subject": "other", "partitionkey": f"kéy{n}"}
         courier.publish("order.ours", b"\0\xff", datacontenttype="a/b", rank=n, traceparent=PARENT, **key)
-    argv = java(str(Path(__file__).with_name("Neighbour.java")), kafka.url, "orders", str(KEYS), str(KEYS))
-    argv[argv.index("-cp") + 1] += f":{sdk}/libs/*"
-    done = run(argv, seconds=PATIENCE, env={"LC_ALL": "C.UTF-8"})
+    done = run_java("Neighbour.java", sdk, kafka.url, "orders", KEYS, KEYS)
     check(done.code == 0, f"the SDK reads every record {done.err[-2000:] if done.code else ''}")
     rows = [line.split("\t") for line in done.out.splitlines()]
     for _, key, _, id_, *fields in (ours := [row for row in rows if row[0] == "/courier"]):
