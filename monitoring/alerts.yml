@@ -123,11 +123,15 @@ groups:
           summary: "{{ $labels.service }} fails on most events {{ $labels.subscription }}."
           description: "dctl status has the last error."
       # A process finds a gap as it starts, and increase() misses what precedes the first scrape.
+      # A loss in a group of Catalyst has DraftGroupLostEvents. Only a process on Kafka has …_connected.
       - alert: DraftSubscriptionLostEvents
         expr: >-
           sum without (instance) (
             (chassis_broker_gaps_total > 0 and time() - process_start_time_seconds < 3600)
             or increase(chassis_broker_gaps_total[1h])) > 0
+          unless ((sum without (instance) (chassis_broker_gaps_total)
+            unless sum without (instance) (chassis_broker_connected))
+            and ignoring (instance, service, stream, group) increase(catalyst_group_lost_total[70m]) > 0)
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} has lost or skipped events."
@@ -141,14 +145,18 @@ groups:
         annotations:
           summary: "{{ $labels.service }} has new dead letters in Kafka."
           description: "Its log and the topic of dead letters have the reasons."
-      - alert: DraftSubscriptionBehind
-        expr: >-
-          sum without (instance, topic, group) (min_over_time(chassis_broker_lag_events[5m]))
-          > sum without (instance) (increase(chassis_broker_received_total[5m]))
-        for: 5m
+      - alert: DraftSubscriptionSkippedBacklog
+        expr: sum without (instance) (chassis_broker_skipped_backlog_events) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.service }} needs more than 5 minutes for the {{ $value }} events that wait in Kafka."
+          summary: "Group {{ $labels.group }} of {{ $labels.service }} has skipped {{ $value }} records of {{ $labels.topic }}."
+          description: "It is new, or Kafka has forgotten it. To read them, subscribe with earliest and reset its offsets."
+      - alert: DraftSubscriptionBehind
+        expr: sum without (instance) (chassis_broker_partitions_behind) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} is more than 5 minutes behind in {{ $value }} partitions of {{ $labels.topic }}."
           description: "Raise the subscription's parallel, or add instances."
       - alert: DraftHandlerHanging
         expr: sum without (instance) (chassis_handler_hanging{service!~"blueprint|catalyst|fuse|draco|drasi|console"}) > 0

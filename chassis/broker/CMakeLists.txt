@@ -4,7 +4,7 @@ chassis_module(NAME broker LAYER 4
     DEPS base log metrics os auth proto rpc LIBS draft_proto_events draft_proto_actors)
 
 # The rules of the engine for Kafka, which need no librdkafka.
-add_library(draft_broker_kafka_rules STATIC kafka/filters.c kafka/losses.c kafka/record.c
+add_library(draft_broker_kafka_rules STATIC kafka/filters.c kafka/lag.c kafka/losses.c kafka/record.c
     kafka/settings.c kafka/window.c)
 set_target_properties(draft_broker_kafka_rules PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_link_libraries(draft_broker_kafka_rules PRIVATE draft_options PUBLIC chassis_base)

@@ -1,5 +1,6 @@
 #include "broker/engines.h"
 
+#include <stdatomic.h>
 #include <sys/param.h>
 
 #include "broker/broker.h"
@@ -33,6 +34,9 @@ struct pair {
     struct chassis_subscription base;
     struct chassis_list link;
     struct chassis_subscription *parts[2];
+    chassis_event_fn handler;
+    _Atomic uint64_t catalyst_sequence; /* of its last event */
+    atomic_bool has_warned;
     struct chassis_executor limited, *executor;
     struct chassis_task *first, *last; /* they wait for a slot */
     unsigned n_busy, n_slots;
@@ -42,6 +46,32 @@ struct pair {
 static struct engines *engines_of(struct chassis_broker *base)
 {
     return chassis_container_of(base, struct engines, base);
+}
+
+/* --- sequences during a move --- */
+
+/* The pair whose task runs on this thread. A handler's `data` must stay the subscriber's own, because
+ * chassis_call_data gives it too. */
+static _Thread_local struct pair *running;
+
+static int handle_of_catalyst(const struct chassis_event *event, void *data)
+{
+    running->catalyst_sequence = event->sequence;
+    return running->handler(event, data);
+}
+
+static int handle_of_kafka(const struct chassis_event *event, void *data)
+{
+    uint64_t before = running->catalyst_sequence;
+    if (event->sequence <= before && !atomic_exchange(&running->has_warned, true)) {
+        chassis_log_warn(chassis_log_module("broker"),
+                         "Kafka's sequences are lower than Catalyst's: a handler that skips events "
+                         "by their sequence must compare a version in their data instead",
+                         chassis_f_view("type", event->type), chassis_f_view("group", event->group),
+                         chassis_f_u64("catalyst", before),
+                         chassis_f_u64("kafka", event->sequence));
+    }
+    return running->handler(event, data);
 }
 
 /* --- the limit of a pair's handlers --- */
@@ -56,7 +86,10 @@ static void run_slot(struct chassis_task *task)
     if (next != NULL) {
         p->first = next->next;
         pthread_mutex_unlock(&e->mutex);
+        struct pair *outer = running;
+        running = p;
         next->run(next);
+        running = outer;
         pthread_mutex_lock(&e->mutex);
     }
     if (p->first != NULL) {
@@ -141,10 +174,13 @@ static int subscribe(struct chassis_broker *base, const char *type,
     struct pair *p = new_pair(e, options);
     struct chassis_subscribe_options limited = *options;
     limited.executor = &p->limited;
+    p->handler = handler;
     /* Kafka is asked first. Only it can still refuse, and then nothing has to be undone. */
     for (size_t i = 0, first = e->items[1].kafka != NULL; i < 2; i++) {
         struct chassis_broker *b = e->items[i ^ first].broker;
-        int rc = b->ops->subscribe(b, type, &limited, handler, data, &p->parts[i], err);
+        chassis_event_fn fn =
+            e->items[i ^ first].kafka != NULL ? handle_of_kafka : handle_of_catalyst;
+        int rc = b->ops->subscribe(b, type, &limited, fn, data, &p->parts[i], err);
         if (rc != 0) {
             unsubscribe(&p->base);
             return rc;

@@ -164,7 +164,7 @@ void kafka_fetcher_clear(struct kafka_fetcher *f)
     free(f->sources);
     free(f->headers);
     *f = (struct kafka_fetcher){
-        .group = g, .rk = f->rk, .probed = f->probed, .n_invalid = f->n_invalid};
+        .group = g, .rk = f->rk, .probed = f->probed, .n_invalid = f->n_invalid, .n_cut = f->n_cut};
 }
 
 static size_t read_headers(struct kafka_fetcher *f, const rd_kafka_message_t *message)
@@ -183,7 +183,7 @@ static size_t read_headers(struct kafka_fetcher *f, const rd_kafka_message_t *me
     return n;
 }
 
-/* The first invalid CloudEvent is a warning, and so are the second, the fourth and so on. */
+/* The first flawed record of a kind is a warning, and so are the second, the fourth and so on. */
 static struct kafka_item *read_record(struct kafka_fetcher *f, const rd_kafka_message_t *message)
 {
     struct kafka_record record = {.topic = f->group->topic,
@@ -199,14 +199,16 @@ static struct kafka_item *read_record(struct kafka_fetcher *f, const rd_kafka_me
     record.headers = f->headers;
     f->spent = kafka_items_free(f->spent, 1); /* malloc hands its memory out again at once */
     struct kafka_item *item = kafka_item_new(&record, &why);
-    f->n_invalid += why.code != 0;
-    if (why.code != 0 && (f->n_invalid & (f->n_invalid - 1)) == 0) {
-        kafka_log(f->group->context->host, WARN,
-                  "a record is an invalid CloudEvent, so its type is the name of its topic",
-                  chassis_f_str("topic", record.topic),
-                  chassis_f_i64("partition", record.partition),
-                  chassis_f_i64("offset", record.offset), chassis_f_err(&why),
-                  chassis_f_u64("records", f->n_invalid));
+    bool is_cut = why.code == CHASSIS_TOO_LARGE;
+    uint64_t n = why.code == 0 ? 0 : is_cut ? ++f->n_cut : ++f->n_invalid;
+    if (n != 0 && (n & (n - 1)) == 0) {
+        kafka_log(
+            f->group->context->host, WARN,
+            is_cut ? "a record has too many headers, so its event lacks the first ones"
+                   : "a record is an invalid CloudEvent, so its type is the name of its topic",
+            chassis_f_str("topic", record.topic), chassis_f_i64("partition", record.partition),
+            chassis_f_i64("offset", record.offset), chassis_f_err(&why),
+            chassis_f_u64("records", n));
     }
     return item;
 }
@@ -339,4 +341,19 @@ int64_t kafka_fetcher_count_lag(struct kafka_fetcher *f)
         pthread_mutex_unlock(&g->mutex);
     }
     return lag;
+}
+
+int64_t kafka_fetcher_count_behind(struct kafka_fetcher *f, uint64_t now_ns)
+{
+    struct kafka_group *g = f->group;
+    int64_t n = 0;
+    for (size_t i = 0; i < f->n_sources; i++) {
+        struct kafka_source *s = &f->sources[i];
+        int64_t end = kafka_monitor_get_end(g->monitor, g->topic, s->partition);
+        pthread_mutex_lock(&g->mutex);
+        int64_t position = kafka_window_position(&g->window, s->partition);
+        pthread_mutex_unlock(&g->mutex);
+        n += kafka_lag_review(&s->lag, position, end, now_ns);
+    }
+    return n;
 }

@@ -9,6 +9,7 @@
 #define CHASSIS_BROKER_KAFKA_FETCH_H
 
 #include "broker/kafka/group.h"
+#include "broker/kafka/lag.h"
 #include "broker/kafka/probe.h"
 
 struct kafka_source {
@@ -20,6 +21,7 @@ struct kafka_source {
     bool is_damaged;             /* at its next offset */
     size_t n_taken, taken_bytes; /* since the library's thread was last woken */
     struct kafka_probe probe;
+    struct kafka_lag lag;
     char problem[200];
 };
 
@@ -31,7 +33,7 @@ struct kafka_fetcher {
     size_t n_sources, room;
     struct chassis_event_attribute *headers; /* of one record */
     size_t headers_room;
-    uint64_t n_invalid;
+    uint64_t n_invalid, n_cut; /* records that are invalid CloudEvents, or have too many headers */
     struct kafka_item *spent; /* taken from the window; only inside a fill */
 };
 
@@ -50,6 +52,8 @@ bool kafka_fetcher_names_damaged(const struct kafka_fetcher *f, const char *text
 void kafka_fetcher_explain(struct kafka_fetcher *f, struct chassis_buf *why);
 /* The records of its partitions that are not finished. */
 int64_t kafka_fetcher_count_lag(struct kafka_fetcher *f);
+/* Notes the ends of the partitions. Returns how many of them are 5 minutes behind. */
+int64_t kafka_fetcher_count_behind(struct kafka_fetcher *f, uint64_t now_ns);
 
 /* For rd_kafka_queue_cb_event_enable. */
 void kafka_fetcher_wake(rd_kafka_t *rk, void *group);

@@ -16,7 +16,6 @@
 
 enum { PARALLEL_MAX = 64, IN_FLIGHT = 64, IN_FLIGHT_MAX = 1024 };
 enum { TURN_MS = 1, SLOW_CLOSE_MS = 2000, BURY_WAIT_MS = 2000, DEAD_ATTRIBUTES = 8 };
-enum { OLD_S = 300, BEHIND_S = 60 };
 enum { UNBURIED_MS = 5000 }; /* a letter that is too large needs a second attempt */
 
 struct kafka_group *kafka_group_new(const struct kafka_context *context, const char *topic,
@@ -164,7 +163,7 @@ static void skip_item(struct kafka_group *g, struct kafka_item *item)
     if (is_untyped || g->has_foreign_member) {
         host->counter_add(host->gaps, 1);
         g->must_log_losses |=
-            kafka_losses_add(&g->losses, is_untyped ? KAFKA_LOSS_PLAIN : KAFKA_LOSS_FOREIGN,
+            kafka_losses_add(&g->losses, is_untyped ? KAFKA_LOSS_PLAIN : KAFKA_LOSS_FOREIGN, 1,
                              chassis_os_monotonic_ns());
     }
     kafka_window_skip(&g->window, item);
@@ -231,7 +230,7 @@ static void on_buried(int status, const char *text, void *data)
     }
     pthread_mutex_lock(&g->mutex);
     if (status == 0) {
-        (void)kafka_losses_add(&g->losses, KAFKA_LOSS_DEAD_LETTER, chassis_os_monotonic_ns());
+        (void)kafka_losses_add(&g->losses, KAFKA_LOSS_DEAD_LETTER, 1, chassis_os_monotonic_ns());
     }
     item->too_large = item->too_large || shortens;
     if (is_news) {
@@ -407,34 +406,16 @@ bool kafka_group_unsubscribe(struct kafka_subscription *s)
 void kafka_group_note_gap(struct kafka_group *g)
 {
     pthread_mutex_lock(&g->mutex);
-    (void)kafka_losses_add(&g->losses, KAFKA_LOSS_GAP, chassis_os_monotonic_ns());
+    (void)kafka_losses_add(&g->losses, KAFKA_LOSS_GAP, 1, chassis_os_monotonic_ns());
     pthread_mutex_unlock(&g->mutex);
 }
 
-/* Whether the first unfinished event of a partition is old, by its timestamp. */
-static bool has_old_event(const struct kafka_window *w)
-{
-    int64_t old_ns = chassis_wall_ns(chassis_clock_posix()) - OLD_S * (int64_t)CHASSIS_NS_PER_S;
-    for (size_t i = 0; i < w->n_partitions; i++) {
-        const struct kafka_partition *p = w->partitions[i];
-        if (p != NULL && p->n_items != 0) {
-            int64_t stored_ns = (int64_t)chassis_list_entry(p->items.next, struct kafka_item, link)
-                                    ->event.stored_ns;
-            if (stored_ns != 0 && stored_ns < old_ns) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-void kafka_group_review(struct kafka_group *g, uint64_t now_ns)
+int64_t kafka_group_review(struct kafka_group *g, uint64_t now_ns)
 {
     pthread_mutex_lock(&g->mutex);
     struct kafka_losses losses = g->losses;
     bool must_log = g->must_log_losses;
     g->must_log_losses = false;
-    g->behind_ns = !has_old_event(&g->window) ? 0 : g->behind_ns != 0 ? g->behind_ns : now_ns;
     pthread_mutex_unlock(&g->mutex); /* a log sink may publish */
     for (enum kafka_loss kind = KAFKA_LOSS_PLAIN; must_log && kind <= KAFKA_LOSS_FOREIGN; kind++) {
         struct chassis_buf text = {0};
@@ -446,6 +427,7 @@ void kafka_group_review(struct kafka_group *g, uint64_t now_ns)
         }
         chassis_buf_fini(&text);
     }
+    return (int64_t)kafka_losses_count(&losses, KAFKA_LOSS_BACKLOG, now_ns);
 }
 
 static void explain_losses(struct kafka_group *g, struct chassis_buf *why)
@@ -458,12 +440,6 @@ static void explain_losses(struct kafka_group *g, struct chassis_buf *why)
             kafka_add_problem(why, "%s", (const char *)text.data);
         }
         chassis_buf_fini(&text);
-    }
-    if (g->behind_ns != 0 && now_ns > g->behind_ns + BEHIND_S * CHASSIS_NS_PER_S) {
-        kafka_add_problem(why,
-                          "a subscription to '%s' is more than 5 minutes behind: raise its "
-                          "parallel, or add instances",
-                          g->topic);
     }
 }
 

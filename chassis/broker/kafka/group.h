@@ -60,7 +60,6 @@ struct kafka_group {
     bool must_log_losses;
     bool has_foreign_member; /* one that is no chassis reads the topic */
     const char *other_topic; /* the table sends the types of a subscription there, or NULL */
-    uint64_t behind_ns;      /* since when its oldest unfinished event is old; 0 = it is not */
 };
 
 /* NULL if there is no descriptor left. */
@@ -82,8 +81,8 @@ bool kafka_group_unsubscribe(struct kafka_subscription *s);
 void kafka_group_dispatch(struct kafka_group *g, struct kafka_item *const *items, size_t n);
 /* Notes that Kafka no longer has some records. The caller does not hold the mutex. */
 void kafka_group_note_gap(struct kafka_group *g);
-/* Logs what `dispatch` has skipped, and notes whether the group is behind. */
-void kafka_group_review(struct kafka_group *g, uint64_t now_ns);
+/* Logs what `dispatch` has skipped. Returns the backlog that it has skipped in the last hour. */
+int64_t kafka_group_review(struct kafka_group *g, uint64_t now_ns);
 /* Starts the retries and dead letters that are due. Returns when the next one is. */
 uint64_t kafka_group_advance(struct kafka_group *g, uint64_t now_ns);
 /* Starts no more handlers, and waits up to `wait_ms` for the running ones. Returns how many remain. */

@@ -2,14 +2,16 @@
 
 #include "broker/kafka/settings.h"
 
-static bool is_recent(const struct kafka_losses *losses, enum kafka_loss kind, uint64_t now_ns)
+uint64_t kafka_losses_count(const struct kafka_losses *losses, enum kafka_loss kind,
+                            uint64_t now_ns)
 {
-    return losses->of[kind].n != 0 && now_ns < losses->of[kind].last_ns + 3600 * CHASSIS_NS_PER_S;
+    return now_ns < losses->of[kind].last_ns + 3600 * CHASSIS_NS_PER_S ? losses->of[kind].n : 0;
 }
 
-bool kafka_losses_add(struct kafka_losses *losses, enum kafka_loss kind, uint64_t now_ns)
+bool kafka_losses_add(struct kafka_losses *losses, enum kafka_loss kind, uint64_t n,
+                      uint64_t now_ns)
 {
-    uint64_t n = is_recent(losses, kind, now_ns) ? losses->of[kind].n + 1 : 1;
+    n += kafka_losses_count(losses, kind, now_ns);
     losses->of[kind].n = n;
     losses->of[kind].last_ns = now_ns;
     return (n & (n - 1)) == 0;
@@ -20,7 +22,7 @@ void kafka_losses_describe(const struct kafka_losses *losses, enum kafka_loss ki
                            const char *topic, const char *group, uint64_t now_ns,
                            struct chassis_buf *out)
 {
-    if (!is_recent(losses, kind, now_ns)) {
+    if (kafka_losses_count(losses, kind, now_ns) == 0) {
         return;
     }
     chassis_buf_printf(out, "in the last hour, the subscription to '%s%s%s' has ", topic,
@@ -32,6 +34,11 @@ void kafka_losses_describe(const struct kafka_losses *losses, enum kafka_loss ki
         break;
     case KAFKA_LOSS_DEAD_LETTER:
         chassis_buf_append_str(out, "made dead letters: the log has their reasons");
+        break;
+    case KAFKA_LOSS_BACKLOG:
+        chassis_buf_append_str(out,
+                               "skipped the topic's earlier records, because its group is new or "
+                               "Kafka has forgotten it: the log says how to read them");
         break;
     case KAFKA_LOSS_PLAIN:
         chassis_buf_printf(out,

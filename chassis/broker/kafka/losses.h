@@ -11,6 +11,7 @@
 enum kafka_loss {
     KAFKA_LOSS_GAP,
     KAFKA_LOSS_DEAD_LETTER,
+    KAFKA_LOSS_BACKLOG, /* the records before the beginning of a group without offsets */
     KAFKA_LOSS_PLAIN,   /* no subscription has taken a record that is no CloudEvent */
     KAFKA_LOSS_FOREIGN, /* none has taken an event, which a member that is no chassis may want */
     KAFKA_LOSS_KINDS,
@@ -23,7 +24,11 @@ struct kafka_losses { /* zeroed = none */
 };
 
 /* Returns whether to log it: the first of its kind, the second, the fourth and so on. */
-bool kafka_losses_add(struct kafka_losses *losses, enum kafka_loss kind, uint64_t now_ns);
+bool kafka_losses_add(struct kafka_losses *losses, enum kafka_loss kind, uint64_t n,
+                      uint64_t now_ns);
+/* 0 once there has been none for an hour. */
+uint64_t kafka_losses_count(const struct kafka_losses *losses, enum kafka_loss kind,
+                            uint64_t now_ns);
 /* Appends a sentence if there was such a loss in the last hour. `group` may be NULL. */
 void kafka_losses_describe(const struct kafka_losses *losses, enum kafka_loss kind,
                            const char *topic, const char *group, uint64_t now_ns,

@@ -24,7 +24,17 @@ enum {
     POLL_INTERVAL_MS = 300000, /* the library's default */
 };
 
+enum member_state {
+    MEMBER_WAIT_ASSIGNMENT, /* it has no partitions */
+    MEMBER_WAIT_OFFSETS,    /* it has been offered partitions, and asks where they begin */
+    MEMBER_STEADY,          /* it reads them */
+    MEMBER_LEAVING,
+};
+
+enum gauge { GAUGE_LAG, GAUGE_PARTITIONS, GAUGE_BEHIND, GAUGE_SKIPPED, GAUGES };
+
 struct member {
+    enum member_state state;
     struct kafka_group *group;
     struct kafka_client *client, *prober;
     struct kafka_origin *origin; /* it outlasts a membership */
@@ -32,8 +42,7 @@ struct member {
     rd_kafka_topic_t *topic; /* only without a group */
     struct kafka_filters own;
     struct kafka_fetcher fetcher;
-    rd_kafka_topic_partition_list_t *offered; /* partitions whose first offsets are not known yet */
-    bool assigned, leaving;
+    rd_kafka_topic_partition_list_t *offered; /* only in MEMBER_WAIT_OFFSETS */
     uint64_t unassigned_ns, retry_ns, tick_ns;
     struct chassis_error join_failure;
 
@@ -42,13 +51,32 @@ struct member {
     rd_kafka_resp_err_t commit_error;
     uint64_t committed_ns; /* when Kafka last had all positions */
 
-    struct chassis_gauge *lag_gauge, *partitions_gauge;
-    int64_t lag, n_partitions; /* its shares of them */
+    struct chassis_gauge *gauges[GAUGES];
+    int64_t shares[GAUGES]; /* several subscriptions without a group add to the same gauges */
 };
 
 static uint64_t time_after(uint64_t ms)
 {
     return chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS;
+}
+
+/* `offer` is taken over. A rebalance may come in any state, and leaving is final. */
+static void enter_state(struct member *m, enum member_state state,
+                        rd_kafka_topic_partition_list_t *offer)
+{
+    CHASSIS_ASSERT(m->state != MEMBER_LEAVING);
+    CHASSIS_ASSERT(state != MEMBER_STEADY || m->state == MEMBER_WAIT_OFFSETS);
+    CHASSIS_ASSERT((offer != NULL) == (state == MEMBER_WAIT_OFFSETS));
+    if (m->offered != NULL) {
+        rd_kafka_topic_partition_list_destroy(m->offered);
+    }
+    if (m->state == MEMBER_STEADY || state == MEMBER_STEADY) { /* a failure was of another time */
+        m->join_failure.code = 0;
+    }
+    m->offered = offer;
+    m->state = state;
+    m->unassigned_ns = chassis_os_monotonic_ns();
+    m->retry_ns = 0;
 }
 
 /* --- commits --- */
@@ -134,17 +162,6 @@ static void release_partitions(struct member *m)
         rd_kafka_consume_stop(m->topic, m->fetcher.sources[i].partition);
     }
     kafka_fetcher_clear(&m->fetcher);
-    m->join_failure.code = m->assigned ? 0 : m->join_failure.code; /* it was of another time */
-    m->assigned = false;
-    m->unassigned_ns = chassis_os_monotonic_ns();
-}
-
-static void drop_offer(struct member *m)
-{
-    if (m->offered != NULL) {
-        rd_kafka_topic_partition_list_destroy(m->offered);
-        m->offered = NULL;
-    }
 }
 
 /* The protocol is the eager one, so a rebalance revokes all partitions. The cooperative one can lose
@@ -153,12 +170,13 @@ static void on_rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t change,
                          rd_kafka_topic_partition_list_t *partitions, void *connection)
 {
     struct member *m = kafka_connection_get_owner(connection);
-    drop_offer(m);
     release_partitions(m);
-    if (change == RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS && !m->leaving) {
-        m->offered = rd_kafka_topic_partition_list_copy(partitions);
-        m->retry_ns = 0;
+    if (m->state == MEMBER_LEAVING) {
+        rd_kafka_assign(rk, NULL);
+    } else if (change == RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS) {
+        enter_state(m, MEMBER_WAIT_OFFSETS, rd_kafka_topic_partition_list_copy(partitions));
     } else {
+        enter_state(m, MEMBER_WAIT_ASSIGNMENT, NULL);
         rd_kafka_assign(rk, NULL);
     }
 }
@@ -201,6 +219,10 @@ static int prepare_offer(struct member *m, struct chassis_error *err)
     kafka_filters_fini(&g->wanted);
     g->wanted = start.wanted;
     g->has_foreign_member = start.has_foreign_member;
+    if (start.n_passed != 0) {
+        (void)kafka_losses_add(&g->losses, KAFKA_LOSS_BACKLOG, (uint64_t)start.n_passed,
+                               chassis_os_monotonic_ns());
+    }
     pthread_mutex_unlock(&g->mutex);
     return 0;
 }
@@ -228,9 +250,7 @@ static void accept_offer(struct member *m)
     kafka_log(g->context->host, INFO, "a subscription has its partitions",
               chassis_f_str("topic", g->topic), chassis_f_str("group", g->name),
               chassis_f_u64("partitions", m->fetcher.n_sources));
-    drop_offer(m);
-    m->assigned = true;
-    m->join_failure.code = 0;
+    enter_state(m, MEMBER_STEADY, NULL);
 }
 
 /* A subscription without a group reads every partition, also those that are added later. */
@@ -238,22 +258,40 @@ static void offer_new_partitions(struct member *m)
 {
     struct kafka_group *g = m->group;
     int32_t n = kafka_monitor_count_partitions(g->monitor, g->topic);
-    if (m->offered == NULL && (size_t)n > m->fetcher.n_sources) {
-        m->offered = rd_kafka_topic_partition_list_new(n);
-        rd_kafka_topic_partition_list_add_range(m->offered, g->topic, (int32_t)m->fetcher.n_sources,
+    if (m->state != MEMBER_WAIT_OFFSETS && (size_t)n > m->fetcher.n_sources) {
+        rd_kafka_topic_partition_list_t *offer = rd_kafka_topic_partition_list_new(n);
+        rd_kafka_topic_partition_list_add_range(offer, g->topic, (int32_t)m->fetcher.n_sources,
                                                 n - 1);
+        enter_state(m, MEMBER_WAIT_OFFSETS, offer);
     }
 }
 
 /* --- health --- */
 
-static void set_gauges(struct member *m, int64_t lag, int64_t n_partitions)
+static void open_gauges(struct member *m)
 {
-    const struct kafka_host *host = m->group->context->host;
-    host->gauge_add(m->lag_gauge, lag - m->lag);
-    host->gauge_add(m->partitions_gauge, n_partitions - m->n_partitions);
-    m->lag = lag;
-    m->n_partitions = n_partitions;
+    static const char *const texts[GAUGES][2] = {
+        {"chassis_broker_lag_events",
+         "Records in this member's partitions of Kafka that it has not finished."},
+        {"chassis_broker_partitions", "Partitions of Kafka that this member reads."},
+        {"chassis_broker_partitions_behind",
+         "Partitions of Kafka in which this member is more than 5 minutes behind."},
+        {"chassis_broker_skipped_backlog_events",
+         "Records of Kafka that this member has skipped in the last hour for lack of an offset."}};
+    const struct kafka_group *g = m->group;
+    const struct chassis_label labels[] = {{"topic", g->topic},
+                                           {"group", g->name != NULL ? g->name : ""}};
+    for (size_t i = 0; i < GAUGES; i++) {
+        m->gauges[i] = g->context->host->gauge(texts[i][0], texts[i][1], labels, 2);
+    }
+}
+
+static void set_gauges(struct member *m, const int64_t shares[GAUGES])
+{
+    for (size_t i = 0; i < GAUGES; i++) {
+        m->group->context->host->gauge_add(m->gauges[i], shares[i] - m->shares[i]);
+        m->shares[i] = shares[i];
+    }
 }
 
 static void report_problems(struct member *m, uint64_t now_ns)
@@ -261,24 +299,31 @@ static void report_problems(struct member *m, uint64_t now_ns)
     struct kafka_group *g = m->group;
     struct chassis_buf why = {0};
     const char *name = g->name != NULL ? g->name : "";
-    if (!m->assigned && (m->join_failure.code != 0 ||
-                         now_ns > m->unassigned_ns + JOIN_TOLERATED_MS * CHASSIS_NS_PER_MS)) {
+    bool is_steady = m->state == MEMBER_STEADY;
+    if (!is_steady && (m->join_failure.code != 0 ||
+                       now_ns > m->unassigned_ns + JOIN_TOLERATED_MS * CHASSIS_NS_PER_MS)) {
         kafka_add_problem(&why, "the subscription to '%s%s%s' gets no events: %s", g->topic,
                           g->name != NULL ? "/" : "", name,
                           m->join_failure.code != 0 ? m->join_failure.text
                                                     : "Kafka has not assigned its partitions");
     }
-    if (m->assigned && m->commit_error == RD_KAFKA_RESP_ERR_OFFSET_METADATA_TOO_LARGE) {
+    if (is_steady && m->commit_error == RD_KAFKA_RESP_ERR_OFFSET_METADATA_TOO_LARGE) {
         kafka_add_problem(&why,
                           "the group '%s' cannot commit its offsets: the types and tags that it "
                           "remembers for '%s' take %zu bytes, which is more than Kafka's "
                           "offset.metadata.max.bytes. Raise that, or add old types to " KAFKA_KEY
                           "retired_types",
                           name, g->topic, m->note.len);
-    } else if (m->assigned && g->name != NULL &&
+    } else if (is_steady && g->name != NULL &&
                now_ns > m->committed_ns + TOLERATED_MS * CHASSIS_NS_PER_MS) {
         kafka_add_problem(&why, "the group '%s' cannot commit its offsets: %s", name,
                           m->commit_error != 0 ? rd_kafka_err2str(m->commit_error) : "no answer");
+    }
+    if (m->shares[GAUGE_BEHIND] != 0) {
+        kafka_add_problem(&why,
+                          "a subscription to '%s' is more than 5 minutes behind: raise its "
+                          "parallel, or add instances",
+                          g->topic);
     }
     kafka_fetcher_explain(&m->fetcher, &why);
     pthread_mutex_lock(&g->mutex);
@@ -321,8 +366,12 @@ static void run_tick(struct member *m, uint64_t now_ns)
     kafka_fetcher_check(&m->fetcher, now_ns);
     kafka_connection_renew_login(m->client->connection);
     kafka_connection_renew_login(m->prober->connection);
-    set_gauges(m, kafka_fetcher_count_lag(&m->fetcher), (int64_t)m->fetcher.n_sources);
-    kafka_group_review(m->group, now_ns);
+    const int64_t shares[GAUGES] = {[GAUGE_LAG] = kafka_fetcher_count_lag(&m->fetcher),
+                                    [GAUGE_PARTITIONS] = (int64_t)m->fetcher.n_sources,
+                                    [GAUGE_BEHIND] =
+                                        kafka_fetcher_count_behind(&m->fetcher, now_ns),
+                                    [GAUGE_SKIPPED] = kafka_group_review(m->group, now_ns)};
+    set_gauges(m, shares);
     report_problems(m, now_ns);
     m->tick_ns = now_ns + TICK_MS * CHASSIS_NS_PER_MS;
 }
@@ -357,7 +406,7 @@ static int consume_events(struct member *m, struct chassis_error *err)
         if (now_ns >= m->tick_ns) {
             run_tick(m, now_ns);
         }
-        if (m->offered != NULL && now_ns >= m->retry_ns) {
+        if (m->state == MEMBER_WAIT_OFFSETS && now_ns >= m->retry_ns) {
             accept_offer(m);
         }
         bool more = kafka_fetcher_fill(&m->fetcher);
@@ -446,12 +495,13 @@ static void join_group(struct member *m)
 static void leave_group(struct member *m)
 {
     rd_kafka_t *rk = m->client->rk;
-    m->leaving = true;
+    bool owes_answer = m->state == MEMBER_WAIT_OFFSETS; /* to the rebalance */
+    enter_state(m, MEMBER_LEAVING, NULL);
     release_partitions(m);
     if (m->topic != NULL) {
         rd_kafka_topic_destroy(m->topic);
     } else {
-        if (m->offered != NULL) {
+        if (owes_answer) {
             rd_kafka_assign(rk, NULL);
         }
         rd_kafka_error_t *error = rd_kafka_consumer_close_queue(rk, m->events);
@@ -464,8 +514,7 @@ static void leave_group(struct member *m)
         rd_kafka_queue_destroy(m->events);
         rd_kafka_queue_destroy(m->commits);
     }
-    drop_offer(m);
-    set_gauges(m, 0, 0);
+    set_gauges(m, (const int64_t[GAUGES]){0});
     kafka_client_close(m->client, CLOSE_MS);
 }
 
@@ -501,14 +550,7 @@ static int run_client(struct member *m, struct chassis_error *err)
 static void run_membership(struct member *m)
 {
     struct kafka_group *g = m->group;
-    const struct kafka_host *host = g->context->host;
-    const struct chassis_label labels[] = {{"topic", g->topic},
-                                           {"group", g->name != NULL ? g->name : ""}};
-    m->lag_gauge = host->gauge(
-        "chassis_broker_lag_events",
-        "Records in this member's partitions of Kafka that it has not finished.", labels, 2);
-    m->partitions_gauge = host->gauge("chassis_broker_partitions",
-                                      "Partitions of Kafka that this member reads.", labels, 2);
+    open_gauges(m);
     struct chassis_error failure = {0};
     int rc = open_prober(m, &failure);
     if (rc == 0) {

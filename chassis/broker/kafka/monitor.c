@@ -15,13 +15,19 @@ enum {
     CLOSE_MS = 1000,
 };
 
+struct partition {
+    int32_t leader;
+    int64_t end; /* -1 = unknown */
+};
+
 struct topic {
     char *name;
     rd_kafka_topic_t *handle; /* makes the library ask for this topic */
     bool with_ends;
     int32_t n_partitions;
-    int64_t *ends;
-    char problem[128], replicas[128];
+    struct partition *partitions;
+    char problem[128], replicas[128], silence[400];
+    int32_t silent_partition; /* which `silence` names */
 };
 
 struct kafka_monitor {
@@ -71,8 +77,18 @@ static void note_topic(struct topic *t, const rd_kafka_metadata_topic_t *state)
         snprintf(t->problem, sizeof t->problem, "is not available: %s",
                  rd_kafka_err2str(state->err));
     }
+    if (state->partition_cnt > t->n_partitions) {
+        t->partitions = chassis_base_realloc(t->partitions,
+                                             (size_t)state->partition_cnt * sizeof *t->partitions);
+    }
+    while (t->n_partitions < state->partition_cnt) {
+        t->partitions[t->n_partitions++] = (struct partition){-1, -1};
+    }
     for (int i = 0; i < state->partition_cnt; i++) {
         const rd_kafka_metadata_partition_t *p = &state->partitions[i];
+        if (p->id >= 0 && p->id < t->n_partitions) {
+            t->partitions[p->id].leader = p->leader;
+        }
         if (p->leader < 0) {
             snprintf(t->problem, sizeof t->problem, "has no leader for partition %d", (int)p->id);
         } else if (p->isr_cnt < p->replica_cnt) {
@@ -80,12 +96,6 @@ static void note_topic(struct topic *t, const rd_kafka_metadata_topic_t *state)
                      "has %d of %d replicas of partition %d in sync", p->isr_cnt, p->replica_cnt,
                      (int)p->id);
         }
-    }
-    if (state->partition_cnt > t->n_partitions) {
-        t->ends = chassis_base_realloc(t->ends, (size_t)state->partition_cnt * sizeof *t->ends);
-    }
-    while (t->n_partitions < state->partition_cnt) {
-        t->ends[t->n_partitions++] = 0;
     }
 }
 
@@ -96,8 +106,8 @@ static void set_connected(struct kafka_monitor *m, bool connected)
     m->connected = connected;
 }
 
-/* Returns whether Kafka has answered. */
-static bool ask_for_topics(struct kafka_monitor *m)
+/* Returns the answer, or NULL. */
+static const rd_kafka_metadata_t *ask_for_topics(struct kafka_monitor *m)
 {
     const rd_kafka_metadata_t *answer = NULL;
     rd_kafka_resp_err_t error = rd_kafka_metadata(m->client->rk, 0, NULL, &answer, TIMEOUT_MS);
@@ -119,32 +129,45 @@ static bool ask_for_topics(struct kafka_monitor *m)
         }
     }
     pthread_mutex_unlock(&m->mutex);
-    if (error == 0) {
-        rd_kafka_metadata_destroy(answer);
-    }
-    return error == 0;
+    return error == 0 ? answer : NULL;
 }
 
-static void ask_for_ends(struct kafka_monitor *m)
+static void note_end(struct topic *t, const rd_kafka_topic_partition_t *p, bool is_silent,
+                     const rd_kafka_metadata_broker_t *leader)
+{
+    if (p->err == 0 && p->offset >= 0) {
+        t->partitions[p->partition].end = p->offset;
+    }
+    if (is_silent) {
+        snprintf(t->silence, sizeof t->silence,
+                 "has a leader that does not answer: broker %d at %s:%d, for partition %d",
+                 (int)leader->id, leader->host, leader->port, (int)p->partition);
+        t->silent_partition = p->partition;
+    } else if (t->silent_partition == p->partition) {
+        t->silence[0] = '\0';
+    }
+}
+
+/* Each leader is asked alone, because the library drops all answers if one is missing. */
+static void ask_for_ends(struct kafka_monitor *m, const rd_kafka_metadata_broker_t *leader)
 {
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(0);
     pthread_mutex_lock(&m->mutex);
     for (size_t i = 0; i < m->n_topics && !m->stopping; i++) {
         const struct topic *t = m->topics[i];
         for (int32_t p = 0; t->with_ends && t->problem[0] == '\0' && p < t->n_partitions; p++) {
-            rd_kafka_topic_partition_list_add(list, t->name, p)->offset = RD_KAFKA_OFFSET_END;
+            if (t->partitions[p].leader == leader->id) {
+                rd_kafka_topic_partition_list_add(list, t->name, p)->offset = RD_KAFKA_OFFSET_END;
+            }
         }
     }
     pthread_mutex_unlock(&m->mutex);
-    if (list->cnt != 0) { /* after a failure, the list has what some brokers have answered */
-        (void)rd_kafka_offsets_for_times(m->client->rk, list, TIMEOUT_MS);
-    }
+    rd_kafka_resp_err_t error =
+        list->cnt != 0 ? rd_kafka_offsets_for_times(m->client->rk, list, TIMEOUT_MS) : 0;
+    bool is_silent = error == RD_KAFKA_RESP_ERR__TIMED_OUT || error == RD_KAFKA_RESP_ERR__TRANSPORT;
     pthread_mutex_lock(&m->mutex);
     for (int i = 0; i < list->cnt; i++) {
-        const rd_kafka_topic_partition_t *p = &list->elems[i];
-        if (p->err == 0 && p->offset >= 0) {
-            find_topic(m, p->topic)->ends[p->partition] = p->offset;
-        }
+        note_end(find_topic(m, list->elems[i].topic), &list->elems[i], is_silent, leader);
     }
     pthread_mutex_unlock(&m->mutex);
     rd_kafka_topic_partition_list_destroy(list);
@@ -173,10 +196,14 @@ static void *run_monitor(void *data)
 {
     struct kafka_monitor *m = data;
     for (bool answered = false; await_next_round(m, answered);) {
-        answered = ask_for_topics(m);
+        const rd_kafka_metadata_t *cluster = ask_for_topics(m);
+        answered = cluster != NULL;
         kafka_connection_renew_login(m->client->connection);
         if (answered) {
-            ask_for_ends(m);
+            for (int i = 0; i < cluster->broker_cnt; i++) {
+                ask_for_ends(m, &cluster->brokers[i]);
+            }
+            rd_kafka_metadata_destroy(cluster);
         }
     }
     return NULL;
@@ -214,7 +241,7 @@ int64_t kafka_monitor_get_end(struct kafka_monitor *m, const char *topic, int32_
 {
     pthread_mutex_lock(&m->mutex);
     const struct topic *t = find_topic(m, topic);
-    int64_t end = t != NULL && partition < t->n_partitions ? t->ends[partition] : 0;
+    int64_t end = t != NULL && partition < t->n_partitions ? t->partitions[partition].end : -1;
     pthread_mutex_unlock(&m->mutex);
     return end;
 }
@@ -230,12 +257,15 @@ bool kafka_monitor_explain_cluster(struct kafka_monitor *m, struct chassis_buf *
     return failing;
 }
 
-static bool explain(struct kafka_monitor *m, const char *topic, bool replicas,
+static bool explain(struct kafka_monitor *m, const char *topic, bool is_delay,
                     struct chassis_buf *why)
 {
     pthread_mutex_lock(&m->mutex);
     const struct topic *t = find_topic(m, topic);
-    const char *text = t == NULL ? "" : replicas ? t->replicas : t->problem;
+    const char *text = t == NULL               ? ""
+                       : !is_delay             ? t->problem
+                       : t->silence[0] != '\0' ? t->silence
+                                               : t->replicas;
     bool found = text[0] != '\0';
     if (found) {
         kafka_add_problem(why, "the topic '%s' %s", topic, text);
@@ -250,8 +280,8 @@ bool kafka_monitor_explain_topic(struct kafka_monitor *m, const char *topic,
     return explain(m, topic, false, why);
 }
 
-bool kafka_monitor_explain_replicas(struct kafka_monitor *m, const char *topic,
-                                    struct chassis_buf *why)
+bool kafka_monitor_explain_delay(struct kafka_monitor *m, const char *topic,
+                                 struct chassis_buf *why)
 {
     return explain(m, topic, true, why);
 }
@@ -265,7 +295,7 @@ static void free_monitor(struct kafka_monitor *m)
             rd_kafka_topic_destroy(m->topics[i]->handle);
         }
         free(m->topics[i]->name);
-        free(m->topics[i]->ends);
+        free(m->topics[i]->partitions);
         free(m->topics[i]);
     }
     if (m->client != NULL) {

@@ -16,20 +16,20 @@ int kafka_monitor_open(const struct kafka_context *context, struct kafka_monitor
 void kafka_monitor_stop(struct kafka_monitor *m);
 void kafka_monitor_close(struct kafka_monitor *m);
 
-/* Adds a topic. `with_ends`: the last offsets of its partitions are needed too. */
+/* Adds a topic. `with_ends`: the leaders are asked for the last offsets of its partitions. */
 void kafka_monitor_watch(struct kafka_monitor *m, const char *topic, bool with_ends);
 /* 0 while it is not known. */
 int32_t kafka_monitor_count_partitions(struct kafka_monitor *m, const char *topic);
-/* The offset behind the last record; 0 while it is not known. */
+/* The offset behind the last record; -1 while it is not known. */
 int64_t kafka_monitor_get_end(struct kafka_monitor *m, const char *topic, int32_t partition);
 
 /* Each adds a problem to `why`, and returns whether there is one. */
 bool kafka_monitor_explain_cluster(struct kafka_monitor *m, struct chassis_buf *why);
 bool kafka_monitor_explain_topic(struct kafka_monitor *m, const char *topic,
                                  struct chassis_buf *why);
-/* Missing replicas are no problem by themselves, but may be why events are not acknowledged. */
-bool kafka_monitor_explain_replicas(struct kafka_monitor *m, const char *topic,
-                                    struct chassis_buf *why);
+/* A silent leader and missing replicas are no problem by themselves, but may be why events wait. */
+bool kafka_monitor_explain_delay(struct kafka_monitor *m, const char *topic,
+                                 struct chassis_buf *why);
 
 /* Appends a problem to a list with semicolons, unless the list has it. */
 void kafka_add_problem(struct chassis_buf *why, const char *format, ...) CHASSIS_PRINTF(2, 3);

@@ -27,10 +27,17 @@ struct outgoing {
     char topic[];
 };
 
+/* A topic of the table. Services may share a table, so it is watched only from its first event on. */
+struct listed_topic {
+    const char *name;
+    atomic_bool is_written;
+};
+
 struct kafka_producer {
     const struct kafka_context *context;
     struct kafka_monitor *monitor;
     struct chassis_buf source;
+    struct listed_topic *topics; /* one for each rule */
     uint32_t events_max;
     size_t bytes_max;
     struct chassis_task poll;
@@ -302,6 +309,17 @@ static void make_id(char out[CHASSIS_UUID_SIZE])
     }
 }
 
+static void watch_topic(struct kafka_producer *p, const char *topic)
+{
+    for (size_t i = 0; i < p->context->settings.topics.n; i++) {
+        struct listed_topic *t = &p->topics[i];
+        if (!t->is_written && strcmp(t->name, topic) == 0) {
+            t->is_written = true;
+            kafka_monitor_watch(p->monitor, topic, false);
+        }
+    }
+}
+
 int kafka_producer_send(struct kafka_producer *p, const char *topic, struct chassis_view key,
                         const struct chassis_event *event, chassis_published_cb done, void *data,
                         struct chassis_error *err)
@@ -314,6 +332,7 @@ int kafka_producer_send(struct kafka_producer *p, const char *topic, struct chas
     }
     whole.source = whole.source.len != 0 ? whole.source : chassis_buf_view(&p->source);
     whole.time_ns = whole.time_ns != 0 ? whole.time_ns : chassis_wall_ns(chassis_clock_posix());
+    watch_topic(p, topic);
     struct headers headers = {rd_kafka_headers_new(8), 0};
     kafka_record_write(&whole, add_header, &headers);
     size_t size = strlen(topic) + 1;
@@ -352,9 +371,9 @@ static void explain_waiting(struct kafka_producer *p, uint64_t now_ns, struct ch
     if (topic[0] == '\0') {
         return;
     }
-    kafka_monitor_watch(p->monitor, topic, false);
+    kafka_monitor_watch(p->monitor, topic, true);
     if (!kafka_monitor_explain_topic(p->monitor, topic, why) &&
-        !kafka_monitor_explain_replicas(p->monitor, topic, why) && cause[0] != '\0') {
+        !kafka_monitor_explain_delay(p->monitor, topic, why) && cause[0] != '\0') {
         kafka_add_problem(why, "%s", cause);
     }
     kafka_add_problem(why, "published events wait for the topic '%s'", topic);
@@ -369,7 +388,9 @@ void kafka_producer_explain(struct kafka_producer *p, struct chassis_buf *why)
         return;
     }
     for (size_t i = 0; i < table->n; i++) {
-        kafka_monitor_explain_topic(p->monitor, kafka_rule_topic(table->items[i]), why);
+        if (p->topics[i].is_written) {
+            kafka_monitor_explain_topic(p->monitor, p->topics[i].name, why);
+        }
     }
     explain_waiting(p, now_ns, why);
     pthread_mutex_lock(&p->mutex);
@@ -386,6 +407,7 @@ static void free_producer(struct kafka_producer *p)
     pthread_cond_destroy(&p->emptied);
     pthread_mutex_destroy(&p->mutex);
     chassis_buf_fini(&p->source);
+    free(p->topics);
     free(p);
 }
 
@@ -406,8 +428,9 @@ int kafka_producer_open(const struct kafka_context *context, struct kafka_monito
     pthread_mutex_init(&p->mutex, NULL);
     pthread_cond_init(&p->emptied, NULL);
     chassis_list_init(&p->waiting);
+    p->topics = chassis_base_zalloc((table->n + 1) * sizeof *p->topics);
     for (size_t i = 0; i < table->n; i++) {
-        kafka_monitor_watch(monitor, kafka_rule_topic(table->items[i]), false);
+        p->topics[i].name = kafka_rule_topic(table->items[i]);
     }
     pthread_mutex_lock(&p->mutex);
     int rc = table->n != 0 ? open_client(p, err) : 0;

@@ -340,27 +340,34 @@ static void add_part(struct reader *r, const char *prefix, struct chassis_view n
         base64_encode(value, BASE64_PADDED, &encoded);
         value = chassis_buf_view(&encoded);
     }
-    if (r->event->n_attributes < READ_ATTRIBUTES_MAX &&
-        find_attribute(r->event, (const char *)own.data).len == 0) {
+    if (find_attribute(r->event, (const char *)own.data).len == 0) {
         append_attribute(r, chassis_buf_view(&own), value);
     }
     chassis_buf_fini(&own);
     chassis_buf_fini(&encoded);
 }
 
-static void add_other_parts(struct reader *r, const struct kafka_record *record, bool plain)
+/* Returns the number of headers for which the event has no room. */
+static size_t add_other_parts(struct reader *r, const struct kafka_record *record, bool plain)
 {
+    size_t n_dropped = 0;
     if (record->key.len != 0 && !chassis_view_eq(record->key, kafka_event_key(r->event))) {
         add_part(r, "recordkey", chassis_view(NULL, 0), record->key);
     }
-    for (size_t i = record->n_headers; i-- > 0 && r->event->n_attributes < READ_ATTRIBUTES_MAX;) {
+    for (size_t i = record->n_headers; i-- > 0;) {
         struct chassis_view name = record->headers[i].name;
         bool is_read = (!plain && name.len > 3 && memcmp(name.data, "ce_", 3) == 0) ||
                        IS(name, "content-type") || is_trace(name);
-        if (!is_read && record->headers[i].value.len != 0) {
+        if (is_read || record->headers[i].value.len == 0) {
+            continue;
+        }
+        if (r->event->n_attributes < READ_ATTRIBUTES_MAX) {
             add_part(r, "header", name, record->headers[i].value);
+        } else {
+            n_dropped++;
         }
     }
+    return n_dropped;
 }
 
 static const char plain_source[] = "/kafka";
@@ -422,10 +429,18 @@ int kafka_record_read(const struct kafka_record *record, struct chassis_arena *a
             (void)set_attribute(&r, record->headers[i].name, record->headers[i].value, NULL);
         }
     }
-    add_other_parts(&r, record, plain);
+    size_t n_dropped = add_other_parts(&r, record, plain);
+    if (n_dropped != 0) {
+        append_attribute(&r, chassis_view_str("droppedheaders"),
+                         chassis_view_str(chassis_arena_printf(arena, "%zu", n_dropped)));
+    }
     int64_t ms = record->timestamp_ms;
     event->stored_ns = ms > 0 && ms < INT64_MAX / 1000000 ? (uint64_t)ms * CHASSIS_NS_PER_MS : 0;
     event->time_ns = plain ? (int64_t)event->stored_ns : event->time_ns;
     event->sequence = (uint64_t)record->offset + 1;
+    if (rc == 0 && n_dropped != 0) {
+        return chassis_error_set(err, CHASSIS_TOO_LARGE, "%zu headers are beyond the limit of %d",
+                                 n_dropped, READ_ATTRIBUTES_MAX);
+    }
     return rc != 0 ? CHASSIS_MALFORMED : 0;
 }

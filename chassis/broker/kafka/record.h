@@ -38,7 +38,8 @@ bool kafka_event_is_plain(const struct chassis_event *event);
 /* Reads the binary mode, the structured mode in JSON, or a record that is no CloudEvent. The event
  * lies in the arena, and a NUL follows each of its texts. Other headers become attributes, and so does
  * a key that the event does not show.
- * CHASSIS_MALFORMED: the record is an invalid CloudEvent. It is then read as one that is none. */
+ * CHASSIS_MALFORMED: the record is an invalid CloudEvent. It is then read as one that is none.
+ * CHASSIS_TOO_LARGE: the event lacks some headers, and its attribute `droppedheaders` counts them. */
 int kafka_record_read(const struct kafka_record *record, struct chassis_arena *arena,
                       struct chassis_event *event, struct chassis_error *err);
 

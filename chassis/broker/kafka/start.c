@@ -13,7 +13,7 @@ static void ask_for_ends(struct kafka_origin *origin, rd_kafka_t *rk, const char
     for (int32_t i = 0; i < origin->n_partitions; i++) {
         rd_kafka_topic_partition_list_add(list, topic, i)->offset = RD_KAFKA_OFFSET_END;
     }
-    (void)rd_kafka_offsets_for_times(rk, list, TIMEOUT_MS); /* some leaders may have answered */
+    (void)rd_kafka_offsets_for_times(rk, list, TIMEOUT_MS); /* a failure leaves them unknown */
     origin->ends = chassis_base_alloc((size_t)list->cnt * sizeof *origin->ends);
     for (int i = 0; i < list->cnt; i++) {
         const rd_kafka_topic_partition_t *p = &list->elems[i];
@@ -155,7 +155,6 @@ static int ask_for_commits(rd_kafka_t *rk, struct kafka_start *start,
             kafka_filters_merge(&start->wanted, filters, start->retired_types);
         }
         if (commit->offset >= 0) {
-            start->is_known = true;
             kafka_beginning_merge(&noted, word);
             kafka_origin_note_commit(start->origin, commit->partition);
         }
@@ -220,7 +219,7 @@ static int find_beginnings(rd_kafka_t *rk, struct kafka_start *start,
         int64_t timed = answers[2]->elems[i].offset >= 0 ? answers[2]->elems[i].offset : end;
         if (p->offset < 0 && first >= 0 && end >= 0) {
             p->offset = MAX(first, MIN(timed, limit_beginning(start, p->partition)));
-            start->n_passed += start->group != NULL && !start->is_known ? p->offset - first : 0;
+            start->n_passed += start->group != NULL ? p->offset - first : 0;
         }
     }
     while (n != 0) {

@@ -30,8 +30,7 @@ struct kafka_start {
     struct kafka_beginning beginning;
     struct kafka_filters wanted;
     bool has_foreign_member; /* a program that is no chassis may read the topic */
-    int64_t n_passed; /* the records before the beginning of a group that Kafka does not know */
-    bool is_known;    /* Kafka has an offset of the group */
+    int64_t n_passed; /* the records before the beginning of a group, where it has no offset */
 };
 
 /* Sets the offset of each partition, all of one topic: the committed one, or else that of the first

@@ -44,6 +44,8 @@ SERVICE = {**JOB, "service": "fuse"}
 NODE = {**SERVICE, "instance": "a"}
 SHOP = {**JOB, "name": "shop"}
 GROUP = {**SERVICE, "stream": "s", "group": "g"}
+TOPIC = {**SERVICE, "topic": "t", "group": "g"}
+LOST = "catalyst_group_lost_total stream=s group=g"
 HEALTHY, UNHEALTHY, EXPIRED = (f"blueprint_instances_{state} name=shop"
                                for state in ("healthy", "unhealthy", "expired"))
 ROLE, APPLIED = "chassis_consensus_role", "chassis_consensus_applied_index"
@@ -156,7 +158,7 @@ ROWS = [
     Row("GroupBehind", GROUP, {BEHIND: ("0+30x20", "0+14x20")}),
     Row("GroupBehind", GROUP, {BEHIND: ("900-1x20", "900-35x20")}),
     Row("GroupBehind", GROUP, {BEHIND: 900, "catalyst_group_webhook_blocked stream=s group=g": (0, 1)}),
-    Row("GroupLostEvents", GROUP, {"catalyst_group_lost_total stream=s group=g": (ONCE, 3)}),
+    Row("GroupLostEvents", GROUP, {LOST: (ONCE, 3)}),
     Row("DeadLetters", GROUP, {"catalyst_group_dead_letters_total stream=s group=g": (ONCE, 3)}),
     Row("WebhookBlocked", GROUP, {"catalyst_group_webhook_blocked stream=s group=g": (1, "_x19 1 1")}),
     Row("SitesSilent", {**SERVICE, "kind": "silent"}, {"catalyst_site_findings kind=silent": (3, BLIP)}),
@@ -180,8 +182,18 @@ ROWS = [
     # Counted before the first scrape of a process that is new, or that is not.
     *(Row(f"Subscription{alert}", SERVICE, {f"chassis_broker_{name}_total": 1, STARTED: (1, -3600)})
       for alert, name in (("LostEvents", "gaps"), ("DeadLetters", "dead_letters"))),
-    Row("SubscriptionBehind", SERVICE, {"chassis_broker_lag_events topic=t group=g": (600, 400),
-                                        "chassis_broker_received_total": "0+100x20"}),
+    # Catalyst has the alert for a loss in one of its groups, but not for one on Kafka at the same time.
+    Row("SubscriptionLostEvents", SERVICE,
+        {"chassis_broker_gaps_total": ONCE, f"{LOST} service=catalyst instance=b": (3, ONCE)}),
+    Row("SubscriptionLostEvents", SERVICE,
+        {"chassis_broker_gaps_total": ONCE, f"{LOST} service=catalyst instance=b": ONCE,
+         "chassis_broker_connected": (1, "_")}),
+    Row("SubscriptionSkippedBacklog", TOPIC,
+        {"chassis_broker_skipped_backlog_events topic=t group=g": (9, 0)}),
+    # A filter may skip all of a busy topic.
+    Row("SubscriptionBehind", TOPIC, {"chassis_broker_partitions_behind topic=t group=g": (1, BLIP),
+                                      "chassis_broker_lag_events topic=t group=g": 40,
+                                      "chassis_broker_received_total": 0}),
     Row("HandlerHanging", {**JOB, "service": "shop", "handler": "M"},
         {"chassis_handler_hanging service=shop handler=M": (1, BLIP)}),
     Row("Crashing", {**SERVICE, "cause": "killed"}, {"chassis_unclean_ends cause=killed": (5, 4), ENDED: 1}),

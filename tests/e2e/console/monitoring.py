@@ -171,7 +171,8 @@ def prometheus_watches_a_platform(running):
     # These need backups, tokens or automatic certificates: machine_backup, machine_expiry, entry_acme.
     metrics -= {"chassis_handler_hanging", "chassis_broker_handled_total", "fuse_route_errors_total",
                 "fuse_route_requests_total"}  # these need an application: sicknesses
-    metrics -= {"chassis_broker_lag_events", "chassis_broker_dead_letters_total"}  # see foreign_kafka_*
+    metrics -= {"chassis_broker_partitions_behind", "chassis_broker_dead_letters_total",
+                "chassis_broker_connected", "chassis_broker_skipped_backlog_events"}  # see foreign_kafka_*
     metrics -= {"catalyst_site_findings"}  # needs a site: site_centre
     metrics -= {"drasi_timers_waiting_seconds"}  # needs a source that is behind: drasi_timers
     metrics = {name for name in metrics if not re.match(

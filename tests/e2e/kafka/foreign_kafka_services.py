@@ -24,7 +24,11 @@ def topics_are_missed(running, kafka, url):
     member = start(running, "member", url, TABLE, types="order.placed order.paid", group="billing",
                    deliveries=3, ordered=1, parallel=2)
     member.reports("subscriptions", "'orders' does not exist", "'dead-letters' does not exist")
-    member.reports("publishing", "'orders' does not exist")
+    check("publishing" not in member.problems(), "a topic that it has not written is no matter of publishing")
+    writer = start(running, "writer", url, f"{KEY}topics=*=absent", sql=1)
+    writer.publish("order.placed", outbox=1)
+    writer.reports("publishing", "'absent' does not exist")
+    writer.kill()
     kafka.create("orders", partitions=2)
     kafka.create("dead-letters")
     wait_shared([member.wait_healthy()], 2)
@@ -302,6 +306,21 @@ def with_one_broker(running):
     a_dead_kafka_is_seen(running, kafka, url)
 
 
+@heavy("two brokers")
+def a_dead_leader_is_named(running):
+    """Kafka lists a dead broker as the leader until its session ends."""
+    settings = QUICK | {"broker.session.timeout.ms": 600000}
+    kafka = running.add(Kafka(2, settings, controllers=1)).start()
+    kafka.create("orders", partitions=2)
+    shop = start(running, "shop", f"kafka://{kafka.url}", TABLE, sql=1)
+    shop.publish("order.placed")
+    kafka.nodes[1].kill()
+    for key in "abcdefgh":
+        shop.publish("order.placed", subject=key, outbox=1)
+    shop.reports("publishing", f"leader that does not answer: broker 2 at 127.0.0.1:{kafka.nodes[1].port}")
+    shop.kill()
+
+
 class Story:
     """Three brokers, two publishers and three members with one inbox."""
 
@@ -411,4 +430,4 @@ def nothing_is_lost(running):
     check(not any("too many handlers" in m.output() for m in members), "the lag is 0, and all are healthy")
 
 
-main(with_one_broker, *[nothing_is_lost] * ALL)
+main(with_one_broker, *[a_dead_leader_is_named, nothing_is_lost] * ALL)

@@ -9,12 +9,12 @@ import struct
 import lib  # noqa: F401
 import postgres_server
 from couriers import KEY, PATIENCE, start, wait_shared
-from e2e import check, heavy, main, processes, wait_for
+from e2e import check, dctl_ok, heavy, main, processes, wait_for
 from kafka_server import Kafka, java
 
 QUICK = {"group.initial.rebalance.delay.ms": 0, "auto.create.topics.enable": "false"}
 IMPATIENT = f"{KEY}properties=topic.metadata.propagation.max.ms=1,topic.metadata.refresh.interval.ms=500"
-NOWHERE = "kafka://127.0.0.1:9"
+NOWHERE = f"kafka://{processes.held_address()}"
 
 
 def start_kafka(running):
@@ -55,6 +55,27 @@ def a_key_waits_for_its_missing_topic(running, kafka, url, database):
     check(read_numbers(late, "a")[-300:] == list(range(300)), "then they come in their order")
     early.event(data=b"300")
     for service in *shops, early, late:
+        service.stop()
+
+
+def no_event_overtakes_a_refused_one_of_its_batch(running, kafka, url):
+    kafka.create("narrow", config={"max.message.bytes": "10000"})
+    flags = (f"{KEY}topics=absent=absent,*=narrow", f"{IMPATIENT},batch.num.messages=1",
+             f"--databases.main.url=sqlite:{running.directory('batch')}/main.db")
+    offline = start(running, "batch", NOWHERE, *flags, sql=1)
+    for kind, subject, data in (("absent", "a", b"1"), ("changed", "a", b"2"), ("changed", "b", b"1"),
+                                ("changed", "b", b"2".ljust(20000)), ("changed", "b", b"3"),
+                                *(("changed", "c", b"%d" % n) for n in range(9))):
+        offline.publish(kind, data, subject=subject, outbox=1)
+    offline.kill()
+    shop = start(running, "waves", url, *flags, sql=1)
+    reader = start(running, "narrow", url, types="*", stream="narrow")
+    wait_for("the outbox to settle", lambda: count_waiting(shop) == 4, PATIENCE)
+    shop.publish("changed", b"end", stream="narrow")
+    reader.event(data=b"end")
+    found = [read_numbers(reader, subject) for subject in "abc"]
+    check(found == [[], [1], list(range(9))], f"a missing topic or a large event holds up a key: {found}")
+    for service in shop, reader:
         service.stop()
 
 
@@ -125,6 +146,7 @@ def the_outbox_keeps_the_order_of_a_key(running):
     kafka, url = start_kafka(running)
     postgres = running.add(postgres_server.Postgres())
     database = f"--databases.main.url=postgres://drasi@127.0.0.1:{postgres.port}/shop"
+    no_event_overtakes_a_refused_one_of_its_batch(running, kafka, url)
     a_bad_event_holds_up_no_neighbour(running, kafka, url)
     many_bad_events_are_tried_in_one_pass(running, kafka, url)
     a_key_waits_for_its_missing_topic(running, kafka, url, database)
@@ -156,6 +178,8 @@ def plain_records_get_a_type_or_are_named(running, kafka, url):
     kafka.produce("orders", b"wanted", b"{}", [])
     choosy = start(running, "choosy", url, types="orders", stream="orders", subject="wanted")
     choosy.event()
+    kafka.produce("orders", b"wanted", b"wide", [(f"h{n}", "x") for n in range(1030)])
+    wait_for("the warning", lambda: "a record has too many headers" in choosy.output(), PATIENCE)
     check(not choosy.metric("chassis_broker_gaps_total"), "a tag may skip records whose type is asked for")
     for service in blind, typed, undertaker, choosy:
         service.stop()
@@ -169,11 +193,13 @@ def a_group_says_what_it_has_missed(running, kafka, url):
     member = start(running, "new", url, *flags, types="a", group="new", latest=1)
     wait_for("the warning", lambda: any("Kafka has forgotten it" in line and '"records":3' in line
                                         for line in member.output().splitlines()), PATIENCE)
+    member.reports("subscriptions", "'old/new' has skipped the topic's earlier records")
+    check(member.gauge("skipped_backlog_events", "old") == 3, "the metric has their number")
     wait_for("its offset", lambda: kafka.commits("new", "old", 1) == [3], PATIENCE)
     produce_event(kafka, "old", "unwanted")
     produce_event(kafka, "old", "a")
     member.event()
-    check(not member.problems(), "an event that its filter skips is no finding")
+    check(";" not in member.problems()["subscriptions"], "an event that its filter skips is no finding")
     member.stop()
     for _ in range(3):
         produce_event(kafka, "old", "a")
@@ -203,6 +229,22 @@ def the_configuration_names_topics_and_groups(running, kafka, url):
     member.stop()
 
 
+def a_falling_sequence_is_logged(running, kafka, url):
+    kafka.create("moving")
+    catalyst = running.service("catalyst")
+    dctl_ok(catalyst.address, "streams", "create", "moving", "--take", "type=a")
+    member = start(running, "moving", f"http://{catalyst.address}", f"{KEY}also_subscribe={url}", types="a",
+                   stream="moving", group="moving")
+    for data in b"1", b"2":
+        member.publish("a", data)
+        member.event(data=data)
+    for data in b"3", b"4":
+        produce_event(kafka, "moving", "a", data)
+        member.event(data=data)
+    check(member.output().count("sequences are lower") == 1, "a sequence that falls is logged once")
+    member.stop()
+
+
 def a_foreign_member_is_named(running, kafka, url):
     kafka.create("shared", partitions=2)
     argv = java("org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", kafka.url,
@@ -227,6 +269,7 @@ def no_record_is_skipped_in_silence(running):
     a_group_says_what_it_has_missed(running, kafka, url)
     a_stream_against_the_table_is_named(running, kafka, url)
     the_configuration_names_topics_and_groups(running, kafka, url)
+    a_falling_sequence_is_logged(running, kafka, url)
     a_foreign_member_is_named(running, kafka, url)
 
 

@@ -89,20 +89,20 @@ class Node:
 
 
 class Kafka:
-    """Each node is a broker and a controller. `url` is open to all, without TLS."""
+    """Each node is a broker, and by default a controller too. `url` is open to all, without TLS."""
 
     name = "kafka"
 
-    def __init__(self, nodes=1, settings=None, tuning=QUICK_START):
+    def __init__(self, nodes=1, settings=None, tuning=QUICK_START, controllers=None):
         self.version = Path(installed("kafka", "mvn and java"), "installed").read_text().split()[0]
         self.directory = processes.workdir("kafka")
         self.nodes = [Node(n + 1, self.directory, tuning) for n in range(nodes)]
         self.url = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
-        self.secure_url, self.logins = None, {}
+        self.secure_url, self.logins, self.controllers = None, {}, self.nodes[:controllers]
         self.settings = {
             "process.roles": "broker,controller", "controller.listener.names": "CONTROLLER",
             "controller.quorum.voters": ",".join(f"{n.number}@127.0.0.1:{n.controller_port}"
-                                                 for n in self.nodes),
+                                                 for n in self.controllers),
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECURE:SASL_SSL",
             "offsets.topic.num.partitions": 1, "offsets.topic.replication.factor": nodes,
             "transaction.state.log.replication.factor": nodes, "transaction.state.log.min.isr": 1,
@@ -140,10 +140,12 @@ class Kafka:
         return self
 
     def format(self, node, cluster_id):
-        listeners = f"PLAINTEXT://127.0.0.1:{node.port},CONTROLLER://127.0.0.1:{node.controller_port}"
+        listeners = f"PLAINTEXT://127.0.0.1:{node.port}"
+        listeners += f",CONTROLLER://127.0.0.1:{node.controller_port}" if node in self.controllers else ""
         listeners += f",SECURE://127.0.0.1:{node.secure_port}" if self.secure_url else ""
         own = {"node.id": node.number, "log.dirs": f"{self.directory}/{node.number}",
                "listeners": listeners, "advertised.listeners": listeners}
+        own |= {} if node in self.controllers else {"process.roles": "broker"}
         Path(node.file).write_text("".join(f"{k}={v}\n" for k, v in (self.settings | own).items()))
         scram = [f"--add-scram=SCRAM-SHA-512=[name={u},password={p}]" for u, p in self.logins.items()]
         done = run(java("kafka.tools.StorageTool", "format", f"--cluster-id={cluster_id}",

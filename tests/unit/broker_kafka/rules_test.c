@@ -3,6 +3,7 @@
 
 #include "base/array.h"
 #include "broker/kafka/filters.h"
+#include "broker/kafka/lag.h"
 #include "broker/kafka/window.h"
 
 #define V(text) chassis_view_str(text)
@@ -226,6 +227,27 @@ static void data_that_is_a_cloudevent_stays_data(void **state)
     expect_text(read.data, "{}");
     chassis_buf_fini(&w.text);
     chassis_arena_fini(&w.arena);
+}
+
+static void headers_beyond_the_limit_are_counted(void **state)
+{
+    static struct chassis_event_attribute headers[1030];
+    static char names[ARRAY_LEN(headers)][8];
+    for (size_t i = 0; i < ARRAY_LEN(headers); i++) {
+        snprintf(names[i], sizeof names[i], "%zu", i);
+        headers[i] = (struct chassis_event_attribute){V(names[i]), V("x")};
+    }
+    for (size_t n = 1024; n <= ARRAY_LEN(headers); n += 6) {
+        struct kafka_record record = {.topic = "topic", .headers = headers, .n_headers = n};
+        struct chassis_error why = {0};
+        struct kafka_item *item = kafka_item_new(&record, &why);
+        const struct chassis_event_attribute *last =
+            &item->event.attributes[item->event.n_attributes - 1];
+        assert_int_equal(why.code, n == 1024 ? 0 : CHASSIS_TOO_LARGE);
+        expect_text(last->name, n == 1024 ? "header0" : "droppedheaders");
+        expect_text(last->value, n == 1024 ? "x" : "6");
+        kafka_item_free(item);
+    }
 }
 
 static void other_records_are_read(void **state)
@@ -475,6 +497,21 @@ static void no_story_commits_an_unfinished_event_or_mixes_a_key(void **state)
     }
 }
 
+/* --- lag --- */
+
+static void a_member_is_behind_by_the_ends_of_its_partition(void **state)
+{
+    struct kafka_lag slow = {0}, busy = {0}, stuck = {0};
+    for (int64_t s = 1; s < 1000; s++) { /* one record arrives each second */
+        uint64_t now_ns = (uint64_t)s * CHASSIS_NS_PER_S;
+        assert_false(kafka_lag_review(&busy, s, s + 299, now_ns));
+        assert_int_equal(kafka_lag_review(&slow, s, s + 331, now_ns), s > 300);
+        assert_int_equal(kafka_lag_review(&stuck, 6, 7, now_ns), s > 300);
+    }
+    assert_false(kafka_lag_review(&stuck, 7, 7, 1000 * CHASSIS_NS_PER_S));
+    assert_false(kafka_lag_review(&slow, 0, 5, 1000 * CHASSIS_NS_PER_S)); /* a new topic */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -485,7 +522,9 @@ int main(void)
         cmocka_unit_test(a_shortened_event_has_whole_characters),
         cmocka_unit_test(an_event_is_a_record_of_the_binary_mode),
         cmocka_unit_test(data_that_is_a_cloudevent_stays_data),
+        cmocka_unit_test(headers_beyond_the_limit_are_counted),
         cmocka_unit_test(other_records_are_read),
+        cmocka_unit_test(a_member_is_behind_by_the_ends_of_its_partition),
         cmocka_unit_test_teardown(a_position_passes_no_item_after_the_offsets_went_back,
                                   close_window),
         cmocka_unit_test_teardown(a_failed_event_holds_its_offset_until_its_dead_letter_is_stored,
