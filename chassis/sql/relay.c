@@ -46,7 +46,7 @@ struct sql_relay {
     int64_t distance;     /* between the numbers of the last read, on average */
     struct sql_batch batch;
     struct chassis_arena arena; /* has the events of the batch */
-    bool keeps_order; /* of each key */
+    bool keeps_order;           /* of each key */
     struct sql_holds holds;
     int64_t singly_until; /* the events up to this number are sent one by one */
     struct sql_sent kept;

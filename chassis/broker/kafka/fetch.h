@@ -34,7 +34,7 @@ struct kafka_fetcher {
     struct chassis_event_attribute *headers; /* of one record */
     size_t headers_room;
     uint64_t n_invalid, n_cut; /* records that are invalid CloudEvents, or have too many headers */
-    struct kafka_item *spent; /* taken from the window; only inside a fill */
+    struct kafka_item *spent;  /* taken from the window; only inside a fill */
 };
 
 /* Call before the library begins to fetch the partition. */

@@ -30,7 +30,7 @@ struct cat_backend {
     rd_kafka_t *producer; /* of `writing`: the storer's; NULL = to be made */
     pthread_t answers;    /* takes the producer's delivery reports */
     atomic_bool stopping;
-    int64_t false_offset;              /* see on_delivery */
+    int64_t false_offset; /* see on_delivery */
 };
 
 struct cat_backend_stream {
