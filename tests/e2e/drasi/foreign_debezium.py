@@ -152,6 +152,7 @@ def paused_connectors_raise_no_alarm(rest, connect, shops):
         rest.query(f"{shop.name}-unpaid", UNPAID, [shop.name], wait=False)
     for shop in shops:
         says(rest, "sources", shop.name, "gets no heartbeats")
+        rest.wait("continuousQueries", f"{shop.name}-unpaid")
         check(rest.rows(f"{shop.name}-unpaid") == [], f"{shop.name}: a paused connector raises no alarm")
     for shop in shops:
         connect.change_state(shop.connector, "resume", "RUNNING")
