@@ -214,11 +214,13 @@ static bool parse_ending(struct chassis_view word, struct fuse_report *r)
     }
     flags = added >= 0 ? remove_added(added, flags, r) : flags;
     /* While a retry waits for an interim answer to leave, HAProxy passes the target's close on to the
-     * client, and then blames that. Without a retry, this pair means that the client has left. */
-    if (whole && retries != 0 && r->status == 400 && chassis_view_is(flags, "CH")) {
+     * client, and then blames that: in whichever step the retry is by then. A client that leaves during a
+     * retry looks the same, but its target has failed too. */
+    if (whole && retries != 0 && flags.data[0] == 'C' &&
+        (is_one_of(flags.data[1], "QC") || (flags.data[1] == 'H' && r->status == 400))) {
         r->status = 502;
         r->bytes = -1;
-        r->ended = chassis_view_str("SH");
+        r->ended = flags = chassis_view_str("SH");
     }
     bool in_service = unanswered == 1 && flags.data[0] == 'L'; /* of early_answer.h */
     bool by_client = in_service || is_one_of(flags.data[0], "Cc"), normal = flags.data[0] == '-';

@@ -58,10 +58,11 @@ def a_target_that_closes_without_an_answer_gives_502(running):
     routes = {"plain": {}, "timed": {"timeout": "60s"}, "gateway": {"gateway_api": True},
               "retried": {"retry": {"on": ["RESET"], "retries": 2}},
               "outlier": {"attempt_timeout": "1s", "outlier_detection": {"consecutive_errors": 100}}}
-    silent = socket.create_server(("127.0.0.1", 0))
+    silent, busy = socket.create_server(("127.0.0.1", 0)), socket.create_server(("127.0.0.1", 0), backlog=0)
     door.add({"name": "open", "targets": app.targets},
-             {"name": "silent", "match": {"path": "/silent"}, **routes["retried"],
-              "targets": [{"host": "127.0.0.1", "port": silent.getsockname()[1]}]},
+             *({"name": name, "match": {"path": f"/{name}"}, **routes["retried"],
+                "targets": [{"host": "127.0.0.1", "port": server.getsockname()[1]}]}
+               for name, server in (("silent", silent), ("busy", busy))),
              *({"name": name, "match": {"path_prefix": f"/{name}"}, "targets": app.targets, **fields}
                for name, fields in routes.items()))
     wire, wanted = running.add(Http2(door.port)), {}
@@ -104,11 +105,25 @@ def a_target_that_closes_without_an_answer_gives_502(running):
     check(all(door.fuse.metric(f'fuse_route_{name}_total{{route="{route}"}}') ==
               [line["route"] for line in lines].count(route)
               for route in routes for name in ("requests", "errors")), "and one count")
-    check_who_is_blamed(door, silent)
+    check_who_is_blamed(door, silent, busy)
 
 
-def check_who_is_blamed(door, silent):
-    """HAProxy reports both of these as the client's fault."""
+def close_before_a_slow_connection(door, busy):
+    """A full backlog keeps the retry connecting, as a distant target does."""
+    busy.settimeout(60)
+    with closing(busy), closing(door.connection()) as connection:
+        connection.request("GET", "/busy")
+        with busy.accept()[0] as first, socket.create_connection(busy.getsockname(), 60):
+            first.recv(65536)
+            first.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+            first.sendall(b"HTTP/1.1 100 Continue\r\n\r\n")
+            first.shutdown(socket.SHUT_RDWR)
+            wait_for("its line", lambda: "/busy" in {line["path"] for line in door.lines()})
+
+
+def check_who_is_blamed(door, silent, busy):
+    """HAProxy reports all of these as the client's fault."""
+    close_before_a_slow_connection(door, busy)
     target, client = "/retried/interim/together", "/silent"
     with suppress(OSError):
         door.ask(target)
@@ -120,8 +135,9 @@ def check_who_is_blamed(door, silent):
             connection.close()
             wait_for("their lines", lambda: {target, client} <= {line["path"] for line in door.lines()})
     got = {line["path"]: (line["status"], line["flags"]) for line in door.lines()}
-    check(got[target] in ((502, "SH"), (500, "IH")),
-          f"a close that comes with an interim answer is not the client's fault: {got[target]}")
+    for path in target, "/busy":
+        check(got[path] in ((502, "SH"), (500, "IH")),
+              f"a close that comes with an interim answer is not the client's fault: {path} {got[path]}")
     check(got[client][1][0] == "C", f"an upload that ends early is: {got[client]}")
 
 
