@@ -187,6 +187,9 @@ static const char *keep(struct chassis_call *call, const char *text)
     return kept != NULL ? kept : "";
 }
 
+/* That of blueprint.registry.token-life. Only a token for the legacy nonce has a longer one. */
+enum { TOKEN_LIFE_MAX_S = 365 * 86400 };
+
 static void resolve_token(struct rpc_access *a, struct chassis_call *call,
                           struct chassis_view bearer, struct chassis_error *err)
 {
@@ -197,6 +200,13 @@ static void resolve_token(struct rpc_access *a, struct chassis_call *call,
     const char *token = chassis_arena_strndup(&call->arena, bearer.data, bearer.len);
     struct chassis_auth_claims claims = {0};
     if (token == NULL || token_check(a, token, &claims, err) != 0) {
+        return;
+    }
+    if (claims.expires_s - claims.issued_s > TOKEN_LIFE_MAX_S &&
+        access_guard_mode(call->server) == ACCESS_ON) {
+        chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
+                          "a token for the legacy nonce is not valid under access rules: restart "
+                          "its service");
         return;
     }
     raise(&call->peer, CHASSIS_ACCESS_SERVICE);

@@ -88,11 +88,29 @@ static const char *describe_end(struct chassis_call *call)
                                 failure);
 }
 
-/* A service gets the tokens of its callers, and must not end their registrations with them. */
+/* 0 if the caller's process has made its reports without a token of the rules. */
+static int find_reports_without_token(struct chassis_txn *txn, void *call,
+                                      struct chassis_error *err)
+{
+    const SD(FinalizeRequest) *req = chassis_call_request(call);
+    struct bp_sd_process p;
+    CHASSIS_TRY(
+        bp_sd_get(txn, chassis_view_str(req->pid), chassis_call_answer_arena(call), &p, err));
+    return p.reported && bp_sd_metadata_value(&p.details, BP_SD_BY_TOKEN_KEY).len == 0
+               ? 0
+               : CHASSIS_NOT_FOUND;
+}
+
+/* A service gets the tokens of its callers, and must not end their registrations with them. So the
+ * caller needs the right, unless the process has that by a token, which this call has no room for. */
 static int check_holder(struct chassis_call *call, const char *service, struct chassis_error *err)
 {
     const struct access_need need = {ACCESS_REGISTER_SERVICES, .name = chassis_view_str(service)};
-    return access_is_holder(call, need.name) ? 0 : access_check(call, &need, err);
+    bool is_excused =
+        access_is_on(call) && access_is_holder(call, need.name) &&
+        replica_store_read(bp_sd_of(call)->options.consensus, find_reports_without_token, call,
+                           &(struct chassis_error){0}) != 0;
+    return is_excused ? 0 : access_check(call, &need, err);
 }
 
 /* Ending a process requires its token. Returns 0 when the removal is proposed. */

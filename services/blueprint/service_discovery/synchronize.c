@@ -9,6 +9,7 @@
 #include "auth/revocations.h"
 #include "base/host_port.h"
 #include "convert.h"
+#include "rpc.h"
 #include "rpc/access/guard.h"
 
 enum { CONFIRM_MS = 2000 }; /* longer than a failover, and shorter than the chassis waits */
@@ -282,6 +283,34 @@ static int admit_platform(struct bp_sd_sync *s, struct chassis_error *err)
                      "this release cannot enforce the access rules, which are on: upgrade it");
 }
 
+static bool is_named_by_token(struct chassis_view name)
+{
+    return !chassis_view_starts_with(name, chassis_view_str("cert:")) &&
+           !chassis_view_starts_with(name, chassis_view_str("service:"));
+}
+
+/* Notes in the metadata that a token of the rules has proved the caller. Finalize needs that. */
+static void note_token(struct bp_sd_sync *s)
+{
+    struct record_list *list = &s->report.details.metadata;
+    const struct access_caller caller =
+        access_is_on(s->call) ? access_caller_of(s->call) : (struct access_caller){0};
+    if (caller.n == 0 || !is_named_by_token(caller.names[0]) || list->n >= BP_SD_METADATA_MAX ||
+        bp_sd_metadata_value(&s->report.details, BP_SD_BY_TOKEN_KEY).len != 0) {
+        return;
+    }
+    struct bp_sd_metadata *all = chassis_arena_alloc(&s->arena, (list->n + 1) * sizeof *all);
+    if (all == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < list->n; i++) {
+        all[i] = ((const struct bp_sd_metadata *)list->items)[i];
+    }
+    all[list->n++] =
+        (struct bp_sd_metadata){chassis_view_str(BP_SD_BY_TOKEN_KEY), chassis_view_str("true")};
+    list->items = all;
+}
+
 static int admit(struct bp_sd_sync *s, struct chassis_error *err)
 {
     const struct chassis_peer *peer = chassis_call_peer(s->call);
@@ -293,6 +322,7 @@ static int admit(struct bp_sd_sync *s, struct chassis_error *err)
                 ? s->sd->admit(s->sd->admit_data, details, &sender, &s->warning, err)
                 : 0;
     r = r == 0 && bp_sd_is_of_platform(details) ? admit_platform(s, err) : r;
+    note_token(s);
     bool permanent =
         chassis_view_eq(bp_sd_metadata_value(details, "draft.permanent"), chassis_view_str("true"));
     return r == 0 && permanent ? admit_permanent(s, err) : r;

@@ -216,7 +216,7 @@ def a_service_gains_nothing_by_the_tokens_of_its_callers(running):
           "a caller's token does not end its registration")
     p.access("token", "create", "billing")
     p.access("bind", "billing", "token:billing")
-    check(end_billing("app-orders") == {"PERMISSION_DENIED"},
+    check(end_billing("app-orders", "stranger") == {"PERMISSION_DENIED"},
           "nor if that service may also register by a token")
     p.access("token", "create", "admin")
     p.access("bind", "operator", "token:admin")

@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import (VALUE, Client, Failed, check, client, dctl, heavy, kv_pb, main, processes, refused,
+from e2e import (VALUE, Client, Failed, check, client, dctl, grpc, heavy, kv_pb, main, processes, refused,
                  sd_pb, status_of, text_of, wait_for)
 from processes import pause
 from registered import Registered, Session, bearer, finalize, initialize
@@ -252,6 +252,8 @@ def the_originals_chassis_gets_urls_of_the_other_nodes_first(running):
 def the_originals_chassis_keeps_its_first_token(running):
     node = running.service("blueprint", ["--blueprint.registry.legacy-nonce=FUSE"])
 
+    tokens = []
+
     def life_in_days(nonce):
         with client(node.address) as c:
             identity = c.unary(f"{c.SD}/Initialize", sd_pb.InitializeRequest(name="unit", nonce=nonce),
@@ -259,12 +261,23 @@ def the_originals_chassis_keeps_its_first_token(running):
             session = Session(c, identity)
             session.report()
             session.end()
+        tokens.append(identity.token.jwt)
         claims = json.loads(base64.urlsafe_b64decode(identity.token.jwt.split(".")[1] + "=="))
         return (claims["exp"] - claims["iat"]) / 86400
     check(life_in_days("FUSE") >= 36500, "a token for the legacy nonce outlives its process")
     check(life_in_days(secrets.token_hex(16)) == 1, "another one lasts a day")
     dctl(node.address, "access", "enable")
     check(life_in_days("FUSE") == 1, "and so does every token under access rules")
+
+    def list_as(token):
+        with client(node.address) as c:
+            try:
+                c.unary(f"{c.SD}/Query", sd_pb.QueryRequest(), sd_pb.QueryResponse, metadata=bearer(token))
+            except grpc.RpcError as error:
+                return error.details()
+        return "answered"
+    said = [list_as(token) for token in tokens]
+    check(["legacy nonce" in text for text in said] == [True, False, False], f"the first has ended: {said}")
 
 
 def a_node_without_a_majority_confirms_no_report(running):
