@@ -158,6 +158,25 @@ static void add_auth(struct survey_round *r, const RT(TargetState) * t, struct s
         t->n_endpoints != 0 ? t->endpoints[0]->reason : "no instance is registered");
 }
 
+static bool has_guard(const Core__ControlPlane__Networking__V1__Route *route)
+{
+    return route->external_auth != NULL || route->n_allow_addresses != 0 ||
+           route->rate_limit != NULL;
+}
+
+/* A route's problems also name the guards of others that it lacks. */
+static const char *find_way_around(struct survey_round *r, const char *name,
+                                   const RT(RouteState) * s)
+{
+    const char *own = chassis_arena_printf(&r->arena, "of route '%.80s' can be avoided", name);
+    for (size_t i = 0; i < s->n_problems; i++) {
+        if (strstr(s->problems[i]->text, own) != NULL) {
+            return s->problems[i]->text;
+        }
+    }
+    return NULL;
+}
+
 static struct survey_route route_of(struct survey_round *r, const char *name,
                                     const RT(RouteState) * s)
 {
@@ -191,6 +210,7 @@ static struct survey_route route_of(struct survey_round *r, const char *name,
         route.service = route.target + strlen("service ");
     }
     route.changed_ns = survey_time_ns(s->time);
+    route.way_around = find_way_around(r, name, s);
     if (s->n_quarantines != 0) {
         const RT(Quarantine) *q = s->quarantines[0];
         route.quarantined = true;
@@ -213,7 +233,7 @@ static bool ask_states(struct survey_round *r,
     for (size_t i = 0; i < n; i++) {
         draft__routing__v1__get_route_request__init(&requests[i]);
         requests[i].name = page->routes[i]->name;
-        requests[i].without_problems = true;
+        requests[i].without_problems = !has_guard(page->routes[i]);
         q[i] = (struct survey_question){
             .peer = peer, .method = &routing_get_route_method, .request = &requests[i]};
     }

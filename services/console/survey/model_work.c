@@ -154,7 +154,7 @@ static void explain_unseen(struct judge *j, const struct survey_report *report, 
 static void judge_route(struct judge *j, const struct survey_report *report,
                         const struct survey_route *r)
 {
-    if (r->unusable_reason[0] == '\0' && !r->quarantined) {
+    if (r->unusable_reason[0] == '\0' && !r->quarantined && r->way_around == NULL) {
         return;
     }
     struct survey_finding f = {.error = true,
@@ -180,6 +180,15 @@ static void judge_route(struct judge *j, const struct survey_report *report,
         f.since_ns = r->quarantined_ns;
         f.advice = "Correct it, or undo the change with dctl routes rollback.";
         judge_add(j, f);
+    }
+    if (r->way_around != NULL) {
+        judge_add(j, (struct survey_finding){
+                         .id = JUDGE_TEXT(j, "route-bypassed/%s", r->name),
+                         .text = JUDGE_TEXT(j, "The guard of route %s can be avoided", r->name),
+                         .reason = r->way_around,
+                         .advice = "Give the other route the same guard, or mark it as public.",
+                         .address = f.address,
+                         .command = f.command});
     }
 }
 

@@ -147,6 +147,7 @@ struct survey_route {
     const char *target;  /* an unusable one, or else the first; may be NULL */
     const char *service; /* of `target`; NULL for an address */
     uint64_t changed_ns;
+    const char *way_around; /* how its guard can be avoided; may be NULL */
 };
 
 /* A call by which an operator changed something. Changes of records, routes and registrations are

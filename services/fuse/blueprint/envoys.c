@@ -18,6 +18,8 @@
 enum {
     KEY_SIZE = 17,
     KNOWN_MAX = 10000,
+    OF_HOST_MAX =
+        100, /* any reader of routes can claim to be an Envoy, and must not use up the rest */
     ROUND_MS = 1000,
     REMOVALS_MAX = 100, /* in one transaction */
 };
@@ -85,17 +87,31 @@ static void make_key(const struct fuse_envoy *envoy, char ret_key[KEY_SIZE])
     chassis_buf_fini(&both);
 }
 
+static bool has_room(struct fuse_envoys *envoys, const char *address)
+{
+    const char *port = strrchr(address, ':');
+    size_t len = port != NULL ? (size_t)(port + 1 - address) : strlen(address) + 1;
+    unsigned n = 0;
+    struct fuse_tree_walk walk;
+    fuse_tree_walk_begin(&walk, &envoys->known);
+    for (const struct known *known;
+         n < OF_HOST_MAX && (known = known_of(fuse_tree_walk_next(&walk))) != NULL;) {
+        n += strncmp(known->envoy.address, address, len) == 0;
+    }
+    return n < OF_HOST_MAX && envoys->known.n < KNOWN_MAX;
+}
+
 static void note_stream(struct fuse_envoys *envoys, const struct fuse_envoy *envoy)
 {
     char key[KEY_SIZE];
     make_key(envoy, key);
     struct known *known = known_of(fuse_tree_find(&envoys->known, key));
-    if (known == NULL && envoys->known.n >= KNOWN_MAX) {
+    if (known == NULL && !has_room(envoys, envoy->address)) {
         if (!envoys->is_full) {
             chassis_log_error(
                 envoys->writer.log,
                 "too many Envoys are known to remember another: see dctl proxies remove",
-                chassis_f_str("proxy", envoy->id));
+                chassis_f_str("proxy", envoy->id), chassis_f_str("address", envoy->address));
         }
         envoys->is_full = true;
         return;

@@ -2,7 +2,7 @@
 add_library(draft_fuse_control_plane STATIC
     decide.c dots.c effects.c encode.c filters.c forwarding.c hosts.c logins.c match.c model.c order.c pattern.c
     reach.c regex.c route.c services.c snapshot.c template.c tree.c checks/ambiguous.c checks/bypass.c
-    checks/methods.c checks/overlap.c checks/shadow.c checks/validate.c checks/warnings.c checks/wrong_case.c
+    checks/methods.c checks/overlap.c checks/shadow.c checks/validate.c checks/warnings.c checks/weaker.c checks/wrong_case.c
     convert/auth.c convert/convert.c convert/filters.c
     convert/headers.c convert/invalid.c convert/match.c convert/policy.c)
 target_include_directories(draft_fuse_control_plane PUBLIC ${PROJECT_SOURCE_DIR}/services)

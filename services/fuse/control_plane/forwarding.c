@@ -9,15 +9,20 @@
 #include "fuse/control_plane/checks/validate.h"
 #include "fuse/control_plane/regex.h"
 
+/* The signs that a header's name may have: all, and all but "-". The second lacks the "," of a list of names. */
+#define SIGN     "[!-.^-`|-~]"
+#define ODD_SIGN "[!-+.^-`|-~]"
+
 const struct fuse_dropped_headers fuse_dropped_headers[FUSE_DROPPED_KINDS] = {
     {"forwarded|x-real-ip", "forwarded|x-real", FUSE_TRUST_NOTHING},
     /* All but X-Forwarded-For. RE2 has no negation. */
     {"x-forwarded-(?:[!-eg-~]|f[!-np-~]|fo[!-qs-~]|for[!-~])[!-~]*", "x-forw", FUSE_TRUST_NOTHING},
     /* gunicorn cuts it off the path, which would lead past a route's guards. */
-    {"script[-_]name", "script", FUSE_TRUST_FORWARDING},
-    /* CGI and its heirs read "x_real_ip" as "x-real-ip". */
-    {"x(?:_forwarded[-_]|-forwarded(?:-[!-~]*)?_)[!-~]*|x_real[-_]ip|x-real_ip", "_",
-     FUSE_TRUST_SCRIPT_NAME},
+    {"script" SIGN "name", "script", FUSE_TRUST_FORWARDING},
+    /* CGI and its heirs read "x_real_ip" as "x-real-ip". PHP does so with ".", lighttpd with any sign. */
+    {"x(?:" ODD_SIGN "forwarded" SIGN "|-forwarded(?:-[!-~]*)?" ODD_SIGN ")[!-~]*|x" ODD_SIGN
+     "real" SIGN "ip|x-real" ODD_SIGN "ip",
+     ODD_SIGN, FUSE_TRUST_SCRIPT_NAME},
     /* CGI makes HTTP_PROXY of the first. The second belongs to the upgrade to HTTP/2. */
     {"proxy|http2-settings", "proxy|2-", FUSE_TRUST_SCRIPT_NAME},
 };
@@ -74,10 +79,10 @@ bool fuse_is_forwarding_header(const char *name)
 void fuse_forwarding_append_spellings(const char *name, struct chassis_buf *out)
 {
     for (; *name != '\0'; name++) {
-        if (*name == '-' || *name == '_') {
-            chassis_buf_append_str(out, "[-_]");
+        if (isalnum((uint8_t)*name)) {
+            chassis_buf_append_byte(out, (uint8_t)*name);
         } else {
-            chassis_buf_printf(out, isalnum((uint8_t)*name) ? "%c" : "\\x%02x", (uint8_t)*name);
+            chassis_buf_append_str(out, SIGN);
         }
     }
 }

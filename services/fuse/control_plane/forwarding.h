@@ -29,8 +29,8 @@ enum { FUSE_DROPPED_KINDS = 5 };
 extern const struct fuse_dropped_headers fuse_dropped_headers[FUSE_DROPPED_KINDS];
 /* True for a header that only a trusted proxy may send. */
 bool fuse_is_forwarding_header(const char *name);
-/* Appends a regular expression for this name with "-" and "_" in each other's place. CGI and its heirs
- * read both alike. */
+/* Appends a regular expression for this name with any sign in the place of each of its signs. CGI and its
+ * heirs read "x_user" and "x.user" as "x-user". */
 void fuse_forwarding_append_spellings(const char *name, struct chassis_buf *out);
 
 /* The headers that Envoy keeps from an authorization server: those of the connection, and a client's

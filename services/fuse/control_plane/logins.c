@@ -166,6 +166,37 @@ const char *fuse_logins_find_newly_removed(const struct fuse_logins *logins,
     return found;
 }
 
+struct other_logins {
+    const struct fuse_route *route;
+    struct fuse_logins of_host;
+    const char *found;
+};
+
+static bool find_other_login(const struct fuse_entry *entry, void *data)
+{
+    struct other_logins *s = data;
+    if (strcmp(entry->route->name, s->route->name) != 0) {
+        s->found = fuse_logins_find_newly_removed(&s->of_host, entry->route, s->route);
+    }
+    return s->found == NULL;
+}
+
+const char *fuse_logins_find_removed_by_others(const struct fuse_model *model,
+                                               const struct fuse_route *route)
+{
+    struct other_logins s = {.route = route};
+    const struct fuse_vhost *vhost = fuse_model_vhost(model, route->host);
+    for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
+        add_headers(vhost->entries[i], &s.of_host);
+    }
+    if (s.of_host.n != 0) {
+        qsort(s.of_host.items, s.of_host.n, sizeof *s.of_host.items, compare_headers);
+    }
+    fuse_model_each_route(model, find_other_login, &s);
+    fuse_logins_fini(&s.of_host);
+    return s.found;
+}
+
 const char *fuse_logins_find_kept(const struct fuse_route *guarded, const struct fuse_route *other)
 {
     const struct fuse_auth *auth = guarded->filters->auth;

@@ -133,11 +133,11 @@ local function read_body(socket, headers, room)
     return socket:receive(size)
 end
 
---- CGI and its heirs read "x_user" as "x-user".
+--- CGI and its heirs read "x_user" and "x.user" as "x-user".
 ---@param text string
 ---@return string
 local function dashed(text)
-    return (text:gsub("_", "-"))
+    return (text:gsub("%p", "-"))
 end
 
 --- A named header never comes from the client. False if a header does not fit into the request.

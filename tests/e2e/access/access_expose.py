@@ -116,7 +116,8 @@ def a_login_removes_no_header_on_the_hosts_of_others(running):
         return team.call(p.fuse, f"{NETWORKING}/AddRoute", {"route": route})
     p.dctl("routes", "add", "own", "--host=b.team.example", "--service=shop")
     check(add("x-api-key")[0] == add("x-user")[0] == "OK", "it may change the routes of its own hosts")
-    p.dctl("routes", "add", "other", "--host=hidden.example", "--service=shop")
+    said = p.dctl("routes", "add", "other", "--host=hidden.example", "--service=shop").err
+    check("'x-user' is removed from its requests" in said, f"who adds a route later is told: {said}")
     code, text = add("x-api-key")
     check(code == "PERMISSION_DENIED" and "'x-api-key'" in text and "hidden" not in text,
           f"but not those of another: {code} {text}")

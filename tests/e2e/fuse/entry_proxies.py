@@ -118,7 +118,7 @@ def an_authorization_server_knows_that_a_proxy_asks(running):
     seen = json.loads(door.ask("/").body)["headers"]
     check(marks == [["1"]] and seen["x-draft-proxy"] == ["1"], f"it gets the mark, like the target: {marks}")
     for name in ("x_draft_proxy", "x-draft_proxy", "x_forwarded_for", "x_forwarded_proto", "content_length",
-                 "transfer_encoding", "x_user"):
+                 "transfer_encoding", "x.draft.proxy", "x_user"):
         done = dctl(door.fuse.address, "routes", "add", "other", "--host=other.test", "--service=other",
                     "--auth=login", f"--auth-copy={name}")
         check(("proxy's own header" in done.err) == (name != "x_user") == (done.code != 0),

@@ -96,11 +96,12 @@ def list_attempts():
         yield {"path": path}
     for claim in (INSIDER, '"', f'{INSIDER}, "', f'"{INSIDER}', f"{INSIDER},", "\\", f'{INSIDER} "\\', ""):
         yield {"path": "/admin", "headers": [("X-Forwarded-For", claim)]}
-    for name in ("SCRIPT_NAME", "Script-Name"):
+    for name in ("SCRIPT_NAME", "Script-Name", "Script.Name"):
         yield {"path": "/x/admin", "headers": [(name, "/x")]}
     names = ["Forwarded", "X-Real-IP", "Proxy", "X_Real_IP", "X-Real_IP", "X_Forwarded_For",
              "X-Forwarded_For", "X_Forwarded_Proto", "X_Forwarded-Host", "X-Forwarded-Client_Cert",
-             "X-User", "X_User",
+             "X-User", "X_User", "X.User", "X~User", "X.Real.IP", "X-Real+IP", "X.Forwarded.For",
+             "X-Forwarded.Host", "X-Forwarded-Client.Cert",
              *(f"X-Forwarded-{word}" for word in ("Proto", "Host", "Port", "Prefix", "Ssl", "User", "Uri"))]
     for name in (*names, "HTTP2-Settings"):
         yield {"path": "/", "headers": [(name, FORGED)]}
@@ -175,7 +176,8 @@ def those_who_may_are_served(running):
         return seen
     for way in site.list_ways(INSIDER):
         check(visit(way, "/admin/Users").path == "/admin/users", f"an insider passes by {way}")
-        seen = visit(way, "/reports", [ann, ("X_User", FORGED), ("Connection", "x-user")])
+        seen = visit(way, "/reports", [ann, ("X_User", FORGED), ("X.User", FORGED),
+                                       ("Connection", "x-user")])
         check(seen.headers["x-user"] == "ann", "the target gets the login's header")
         check("sec-websocket-version" in visit(way, "/reports/live", [ann, *websocket]).headers,
               "a WebSocket passes the login")

@@ -2,6 +2,7 @@
 """Fuse remembers each Envoy that has been connected, and confirms no guard without it."""
 import contextlib
 import threading
+from pathlib import Path
 
 import lib  # noqa: F401
 from e2e import check, dctl, dctl_ok, grpc, main, processes, wait_for
@@ -55,6 +56,8 @@ def no_guard_is_confirmed_without_a_disconnected_envoy(running):
     envoy = platform.connect(first)
     await_list("it is connected", first, "in sync")
     check(platform.guard("192.0.2.0/24").code == 0, "a guard is confirmed")
+    directly = ("routes", "add", "office", "--path=/office", "--service=web", "--allow=192.0.2.0/28")
+    check("only this Fuse has confirmed" in dctl_ok(first.address, *directly).err, "one Fuse speaks for itself")
     done = dctl(first.address, "proxies", "remove", "edge")
     check(done.code != 0 and "is connected" in done.err, "it cannot be removed")
     done = platform.dctl("routes", "add", "slow", "--path=/slow", "--service=web", "--request-timeout=5s")
@@ -64,6 +67,8 @@ def no_guard_is_confirmed_without_a_disconnected_envoy(running):
     done = platform.guard("192.0.2.0/25")
     check(done.code == 1 and done.err.count("dctl proxies remove edge") == 1
           and "--without-fuse edge" in done.err, done.err)
+    done = dctl(first.address, *directly)
+    check(done.code == 1 and "--without-fuse edge" in done.err, f"nor does one Fuse confirm it: {done.err}")
     check(platform.guard("192.0.2.0/26", "--without-fuse=edge").code == 0, "the option lets a guard through")
     check("warning: Envoy edge" in platform.dctl("routes", "delete", "slow").err, "a deletion gets a warning")
     check("!proxy-disconnected/edge" in findings(platform.cluster.endpoint), "it is a finding")
@@ -100,6 +105,30 @@ def a_restarted_fuse_does_not_take_its_former_process_for_another(running):
     check("disconnected" in dctl_ok(fuse.address, "proxies", "list").out, "it misses the Envoy at once")
 
 
+def one_address_cannot_use_up_the_records(running):
+    platform = Platform(running, 1)
+    [fuse] = platform.fuses
+    envoys = [running.add(Proxy(fuse.address, "envoy", f"edge{n}")) for n in range(101)]
+    for envoy in envoys:
+        envoy.ask(LDS, ["*"])
+    wait_for("the refusal", lambda: "too many Envoys" in Path(fuse.server.log).read_text())
+    for envoy in envoys:
+        envoy.stream.cancel()
+    await_list("100 are remembered", fuse, *["disconnected"] * 100)
+
+
+def a_way_around_a_guard_is_a_finding(running):
+    platform = Platform(running, 1)
+    platform.guard("192.0.2.0/24")
+    www = ("routes", "add", "www", "--host=www.a.test", "--service=web", "--allow=192.0.0.0/16")
+    platform.dctl(*www)
+    found = findings(platform.cluster.endpoint)
+    check("by route 'www'" in found["route-bypassed/office"] and "route-bypassed/www" not in found, found)
+    platform.dctl(*www, "--public")
+    check("route-bypassed/office" not in findings(platform.cluster.endpoint), "until that route is public")
+
+
 if __name__ == "__main__":
     main(no_guard_is_confirmed_without_a_disconnected_envoy, an_envoy_is_remembered_across_fuses_and_restarts,
-         a_restarted_fuse_does_not_take_its_former_process_for_another)
+         a_restarted_fuse_does_not_take_its_former_process_for_another, one_address_cannot_use_up_the_records,
+         a_way_around_a_guard_is_a_finding)

@@ -22,7 +22,7 @@ BROKEN = (ConnectionError, HTTPException, ssl.SSLError, h2.exceptions.ProtocolEr
 @dataclass
 class Visit:
     path: str  # as the handlers get it
-    headers: dict  # names have "-" for "_"; the values of a name are joined
+    headers: dict  # names have "-" for each sign; the values of a name are joined
 
 
 def make_accept(key):
@@ -43,7 +43,7 @@ class Judge:
             def do_GET(self):
                 headers = {}
                 for name, value in self.headers.items():
-                    name = name.lower().replace("_", "-")
+                    name = re.sub(r"[^a-z0-9]", "-", name.lower())
                     headers[name] = f"{headers[name]},{value}" if name in headers else value
                 self.rfile.read(int(headers.get("content-length", 0)))
                 upgrade = headers.get("upgrade")

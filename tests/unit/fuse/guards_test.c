@@ -24,6 +24,9 @@
 #define JSON              "'prefix':'/a.v1.Shop/'"
 #define GRPC              "'grpc_match_options':{'service':'a.v1.Shop'}"
 #define COPY(header)      TO("s") ",'external_auth':{'service':'a','response_headers':['" header "']}"
+#define ALLOW(networks)   TO("s") ",'allow_addresses':[" networks "]"
+#define LOGIN(fields)     TO("s") ",'external_auth':{" fields "}"
+#define RATE(fields)      TO("s") ",'rate_limit':{" fields "}"
 #define REMOVE(header)    ",'request_headers':{'remove':['" header "']}"
 
 /* Puts the route, or deletes it for NULL. Returns the first warning of that change, or "". */
@@ -109,6 +112,18 @@ static void a_way_around_is_named_in_either_order(void **state)
         {ROUTE(JSON, AUTH), ROUTE(PUB, OPEN), "of an RPC method"},
         {ROUTE(JSON, AUTH), ROUTE("'prefix':'/a.v1.Other/'", OPEN), NULL},
         {ROUTE(ADMIN, AUTH), ROUTE("'prefix':'/favicon.ico'", OPEN), NULL},
+        {ROUTE(POST, ALLOW("'10.0.0.0/16'")), ALLOW("'10.0.0.0/8'"), "addresses of route 'g'"},
+        {ROUTE(POST, ALLOW("'10.0.0.0/16'")), ALLOW("'10.0.0.1','::1'"), "addresses of route 'g'"},
+        {ROUTE(POST, ALLOW("'::1','10.0.0.0/16'")), ALLOW("'10.0.1.0/24','::1'"), NULL},
+        {ROUTE(POST, ALLOW("'10.0.0.0/16'")), ALLOW("'10.0.0.0/8'") PUBLIC, NULL},
+        {ROUTE(POST, AUTH), LOGIN("'service':'b'"), "external_auth of route 'g'"},
+        {ROUTE(POST, AUTH), LOGIN("'service':'a','path_prefix':'/u'"), "auth of route 'g'"},
+        {ROUTE(POST, AUTH), LOGIN("'service':'a','allow_2xx':true"), "auth of route 'g'"},
+        {ROUTE("'host':'a'", AUTH), ROUTE("'host':'b'", LOGIN("'service':'b'") PUBLIC), NULL},
+        {ROUTE(ADMIN, AUTH), LOGIN("'service':'b'"), NULL},
+        {ROUTE(POST, LIMIT), RATE("'requests':2"), "rate_limit of route 'g'"},
+        {ROUTE(POST, LIMIT), RATE("'requests':2,'per':'60s'"), NULL},
+        {ROUTE(POST, LIMIT), RATE("'requests':1,'by':{'header':'x-a'}"), "rate_limit of route 'g'"},
         {ROUTE(ADMIN, COPY("x-user")), OPEN, NULL},
         {ROUTE(ADMIN, COPY("cookie")), OPEN PUBLIC, "sets 'cookie'"},
         {ROUTE(ADMIN, COPY("authorization")), OPEN REMOVE("authorization"), NULL},
@@ -142,6 +157,37 @@ static void a_route_between_closes_the_way_until_it_goes(void **state)
     }
     assert_string_equal(change(model, "between", NULL), "");
     fuse_model_free(model);
+}
+
+static void a_route_that_a_guard_has_covered_is_named(void **state)
+{
+    static const struct {
+        const char *guarded, *open, *after; /* NULL = it is deleted */
+        bool is_named;
+    } rows[] = {
+        {ROUTE(ADMIN, AUTH), OPEN, NULL, true},
+        {ROUTE(ADMIN, AUTH), OPEN PUBLIC, NULL, true},
+        {ROUTE(ADMIN, AUTH), LOGIN("'service':'b'"), NULL, true},
+        {ROUTE(ADMIN, AUTH), OPEN, ROUTE("'path_prefix':'/admin/users'", AUTH), true},
+        {ROUTE("'host':'a'", AUTH), OPEN, NULL, true},
+        {ROUTE("'host':'a'", AUTH), ROUTE("'host':'b'", OPEN), NULL, false},
+        {ROUTE("'path_prefix':'/admin/users'", AUTH), OPEN, ROUTE(ADMIN, AUTH), false},
+        {ROUTE(ADMIN, AUTH), AUTH, NULL, false},
+        {ROUTE(ADMIN, AUTH), TO("other"), NULL, false},
+        {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN), NULL, false},
+        {AUTH, ROUTE(PUB, OPEN), NULL, false},
+    };
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        struct fuse_model *model = fuse_model_new();
+        change(model, "g", rows[i].guarded);
+        change(model, "o", rows[i].open);
+        const char *said = change(model, "g", rows[i].after);
+        if ((strstr(said, "has guarded now reach the same target by route 'o'") != NULL) !=
+            rows[i].is_named) {
+            fail_msg("row %zu: '%s'", i, said);
+        }
+        fuse_model_free(model);
+    }
 }
 
 static void a_rewritten_path_can_be_closed(void **state)
@@ -297,6 +343,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_way_around_is_named_in_either_order),
         cmocka_unit_test(a_route_between_closes_the_way_until_it_goes),
+        cmocka_unit_test(a_route_that_a_guard_has_covered_is_named),
         cmocka_unit_test(a_rewritten_path_can_be_closed),
         cmocka_unit_test(a_rewrite_may_lead_to_an_exception),
         cmocka_unit_test(every_path_of_a_method_is_named),

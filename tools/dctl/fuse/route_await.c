@@ -175,7 +175,7 @@ static bool is_on_member(struct dctl *d, const char *address, const machine_memb
 
 static void add_gap(struct dctl *d, struct dctl_fuse_wait *w, struct dctl_fuse_gap gap)
 {
-    if (is_exempt(d, gap.place)) {
+    if (gap.place != NULL && is_exempt(d, gap.place)) {
         return;
     }
     w->gaps = host_grow(d, w->gaps, &w->gaps_cap, w->n_gaps, sizeof *w->gaps);
@@ -357,13 +357,34 @@ static bool report_unconfirmed(struct dctl *d, const struct dctl_guarded_routes 
     return true;
 }
 
+/* For the Fuse of d->client alone. */
+static void await_named_fuse(struct dctl *d, struct dctl_fuse_wait *w)
+{
+    struct chassis_error why = {0};
+    struct demand guards = {.needs_disconnected = true};
+    int rc = await_fuse(d, w, &guards, chassis_os_monotonic_ns(), &why);
+    add_envoys(d, w, guards.list);
+    if (rc != 0 && !guards.lacks_only_disconnected) {
+        add_gap(d, w,
+                (struct dctl_fuse_gap){NULL, DCTL_TEXT(d, "Fuse: %s", chassis_error_text(&why)), rc,
+                                       false});
+    }
+    if (rc == 0) {
+        dctl_printf(d->err, "dctl: only this Fuse has confirmed the guard; to wait for all, name "
+                            "Blueprint by DRAFT_ENDPOINT or a context, and no Fuse\n");
+    }
+}
+
 /* dctl_await_fuses for a command that has written to a Fuse. */
 static int await_after_write(struct dctl *d, struct dctl_fuse_wait *w, struct chassis_error *err)
 {
+    fflush(d->out);
     if (!has_found_fuse_by_registry(d)) {
+        if (w->n_routes != 0) {
+            await_named_fuse(d, w);
+        }
         return 0;
     }
-    fflush(d->out);
     chassis_client_free(d->client); /* the next call connects to Blueprint */
     d->client = NULL;
     return dctl_await_fuses(d, w, err);

@@ -11,6 +11,7 @@
 #include "fuse/control_plane/logins.h"
 #include "fuse/control_plane/order.h"
 #include "fuse/control_plane/checks/shadow.h"
+#include "fuse/control_plane/checks/weaker.h"
 
 enum { WARNINGS_MAX = 32 };
 
@@ -23,6 +24,7 @@ struct search {
     struct fuse_problems *problems;
     unsigned n_warnings;
     bool old_is_lifted;               /* some requests of `old` now go to later routes */
+    bool old_host_ends;               /* `old` was the last route of its host */
     const struct fuse_entry **behind; /* the routes that may get them */
     size_t n_behind, behind_cap;
     bool freed_only; /* only those ways count that `old` has barred */
@@ -33,21 +35,6 @@ struct search {
 static bool has_guard(const struct fuse_route *route)
 {
     return fuse_route_has_access_control(route) || route->filters->rate_limit.requests != 0;
-}
-
-/* The fields that only `guarded` has; NULL = none. */
-static const char *lacks(const struct fuse_route *open, const struct fuse_route *guarded)
-{
-    const struct fuse_filters *o = open->filters, *g = guarded->filters;
-    bool auth = g->auth != NULL && o->auth == NULL;
-    bool limit = g->rate_limit.requests != 0 && o->rate_limit.requests == 0;
-    if (g->n_allowed != 0 && o->n_allowed == 0) {
-        return auth ? "allow_addresses and external_auth" : "allow_addresses";
-    }
-    return auth && limit ? "external_auth and rate_limit"
-           : auth        ? "external_auth"
-           : limit       ? "rate_limit"
-                         : NULL;
 }
 
 static bool paths_meet(const struct fuse_route *a, const struct fuse_route *b)
@@ -63,7 +50,7 @@ static bool paths_meet(const struct fuse_route *a, const struct fuse_route *b)
 /* True if `o` lacks a guard of `g`, and leads to the same target. */
 static bool is_open_beside(const struct fuse_route *o, const struct fuse_route *g)
 {
-    return lacks(o, g) != NULL && fuse_routes_share_a_target(g, o);
+    return fuse_weaker_list_fields(o, g) != NULL && fuse_routes_share_a_target(g, o);
 }
 
 static bool share_a_place(const struct fuse_route *a, const struct fuse_route *b)
@@ -358,7 +345,7 @@ static const char *find_way(struct search *s, const struct fuse_entry *guarded,
                             const struct fuse_entry *open)
 {
     const struct fuse_route *g = guarded->route, *o = open->route;
-    if (o->is_public || lacks(o, g) == NULL) {
+    if (o->is_public || fuse_weaker_list_fields(o, g) == NULL) {
         return NULL;
     }
     const char *way = fuse_lists_meet(g->methods, g->n_methods, o->methods, o->n_methods)
@@ -375,7 +362,8 @@ static void add_warning(struct search *s, const char *field, const struct fuse_e
 {
     struct fuse_problems *p = s->problems;
     const char *own_host = (s->own != NULL ? s->own : s->old)->route->host;
-    bool is_open_other = guarded == s->own || strcmp(open->route->host, own_host) != 0;
+    bool is_open_other =
+        guarded == s->own || guarded == s->old || strcmp(open->route->host, own_host) != 0;
     const struct fuse_route *other = (is_open_other ? open : guarded)->route;
     unsigned n = p->n;
     if (s->n_warnings < WARNINGS_MAX) {
@@ -440,9 +428,9 @@ static void check_pair(struct search *s, const struct fuse_entry *guarded,
         chassis_buf_printf(&text,
                            "the %s of route '%.80s' can be avoided: with %s, a request reaches the "
                            "same target by ",
-                           lacks(o, g), g->name, way);
+                           fuse_weaker_list_fields(o, g), g->name, way);
         append_open_route(o, g, &text);
-        chassis_buf_append_str(&text, "; guard that route, or mark it as public");
+        chassis_buf_append_str(&text, "; guard that route alike, or mark it as public");
         add_warning(s, "match", guarded, open, &text);
     }
     if (!s->freed_only) {
@@ -500,6 +488,36 @@ static bool collect_behind(const struct fuse_vhost *vhost, void *data)
     return true;
 }
 
+/* Names the routes that now take requests of the old one to its target, without its guard. Those of
+ * other hosts do so only for a wider host. */
+static bool check_uncovered(const struct fuse_vhost *vhost, void *data)
+{
+    struct search *s = data;
+    const struct fuse_route *g = s->old->route;
+    bool is_same_host = strcmp(vhost->host, g->host) == 0;
+    for (unsigned i = 0; fuse_host_covers(vhost->host, g->host) && i < vhost->n_entries; i++) {
+        const struct fuse_entry *open = vhost->entries[i];
+        const struct fuse_route *o = open->route;
+        bool is_behind = is_same_host ? fuse_order(s->old, open) < 0
+                                      : g->gateway_api || o->gateway_api || s->old_host_ends;
+        if (open == s->old || !is_behind || !is_open_beside(o, g) || !paths_meet(g, o) ||
+            !share_a_place(g, o) ||
+            !fuse_lists_meet(g->methods, g->n_methods, o->methods, o->n_methods) ||
+            barrier_of(s, s->old, open) != NULL) {
+            continue;
+        }
+        struct chassis_buf text = {0};
+        chassis_buf_printf(&text,
+                           "requests that the %s of route '%.80s' has guarded now reach the same "
+                           "target by ",
+                           fuse_weaker_list_fields(o, g), g->name);
+        append_open_route(o, g, &text);
+        chassis_buf_append_str(&text, "; dctl routes rollback restores the guard");
+        add_warning(s, "match", s->old, open, &text);
+    }
+    return s->n_warnings <= WARNINGS_MAX;
+}
+
 static void search(struct search *s)
 {
     s->old_is_lifted = s->old != NULL && s->only_path == NULL &&
@@ -509,6 +527,12 @@ static void search(struct search *s)
         fuse_model_each_vhost(s->model, collect_behind, s);
     }
     fuse_model_each_vhost(s->model, check_host, s);
+    if (s->old_is_lifted && has_guard(s->old->route) && !fuse_route_is_local(s->old->route)) {
+        const char *host = s->old->route->host;
+        s->old_host_ends = fuse_model_vhost(s->model, host)->n_entries == 1 &&
+                           (s->own == NULL || strcmp(s->own->route->host, host) != 0);
+        fuse_model_each_vhost(s->model, check_uncovered, s);
+    }
     free(s->behind);
 }
 

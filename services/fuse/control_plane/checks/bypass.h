@@ -1,6 +1,7 @@
 /* Finds guards that a client can avoid. A guard is an authorization server, a list of addresses or a rate
- * limit. It belongs to its target: it can be avoided if an open route, which lacks it, leads to the same
- * handler there. The client chooses between the two routes by its method, a header, a query parameter, its
+ * limit. It belongs to its target: it can be avoided if an open route, which lacks it or has a weaker one,
+ * leads to the same handler there.
+ * The client chooses between the two routes by its method, a header, a query parameter, its
  * host or the listener. Or it sends another path: one that a rewrite in either route makes the same, one
  * with a final "/" more or less, or another path of the same RPC method (methods.h).
  *
@@ -16,8 +17,8 @@
 #include "validate.h"
 
 /* Warns of what holds once `route` has replaced the route `name`, which need not exist. NULL deletes that.
- * These are the cases of which `route` is a part, and those that the replaced route has prevented.
- * Each pair of routes is named, up to 32. Scans all routes. */
+ * These are the cases of which `route` is a part, those that the replaced route has prevented, and the
+ * routes that get its requests without its guard. Each pair of routes is named, up to 32. Scans all routes. */
 void fuse_bypass_check(const struct fuse_model *model, const char *name,
                        const struct fuse_route *route, struct fuse_problems *problems);
 /* Warns of the cases of the route that wins a request for `path`, which may have a query string. */

@@ -47,11 +47,11 @@ static const char *check_replaced(const char *name)
 static bool is_other_spelling_of_own_header(const char *name)
 {
     char dashed[32]; /* the proxy's own names are shorter */
-    if (strchr(name, '_') == NULL || strlen(name) >= sizeof dashed) {
+    if (strpbrk(name, "_.") == NULL || strlen(name) >= sizeof dashed) {
         return false;
     }
     for (size_t i = 0; i <= strlen(name); i++) {
-        dashed[i] = (char)(name[i] == '_' ? '-' : name[i]);
+        dashed[i] = (char)(name[i] == '_' || name[i] == '.' ? '-' : name[i]);
     }
     return check_replaced(dashed) != NULL || strcmp(dashed, "x-forwarded-proto") == 0 ||
            strcmp(dashed, "x-forwarded-host") == 0;

@@ -1,4 +1,5 @@
 /* The services' tables, and the calls that change routes. */
+#include "../logins.h"
 #include "parts.h"
 
 #include <chassis/metrics.h>
@@ -159,6 +160,14 @@ static void review_route(const struct fuse_rpc *rpc, const struct fuse_route *ro
                              "no certificate names '%.100s', so HTTPS fails: turn ACME on (dctl "
                              "setup --domain), or add one to fuse.secrets",
                              route->host);
+    }
+    const char *removed = fuse_logins_find_removed_by_others(rpc->model, route);
+    if (removed !=
+        NULL) { /* its author's rights were checked only against the routes of that time */
+        fuse_problem_warning(problems, "request_headers", "",
+                             "'%.60s' is removed from its requests, because the login of another "
+                             "host sets that for the same target",
+                             removed);
     }
     if (route->timeout_ms != 0 && rpc->has_envoy(rpc->data)) {
         fuse_problem_warning(problems, "timeout", "",

@@ -297,8 +297,12 @@ const char *fuse_filters_spell_header(const char *name, struct chassis_arena *ar
 /* Envoy limits the size of an expression. */
 MUTATION *fuse_filters_remove_spellings(const char *name, struct chassis_arena *arena)
 {
-    enum { IN_EXPRESSION_MAX = 48 };
-    if (strpbrk(name, "-_") == NULL || strlen(name) > IN_EXPRESSION_MAX) {
+    enum { STEPS_MAX = 90, STEPS_OF_SIGN = 3 };
+    size_t steps = 0;
+    for (const char *at = name; *at != '\0'; at++) {
+        steps += strchr("-_.", *at) != NULL ? STEPS_OF_SIGN : 1;
+    }
+    if (steps == strlen(name) || steps > STEPS_MAX) {
         MUTATION *removal = MUTATION_NEW(arena);
         removal->action_case = MUTATION_ACTION(REMOVE);
         removal->remove = fuse_message_text(name);

@@ -24,7 +24,7 @@ MATCHER(StringMatcher) * fuse_filters_match_regex(const char *regex, struct chas
 const char *fuse_filters_spell_header(const char *name, struct chassis_arena *arena);
 /* Removes the headers whose whole name matches. */
 MUTATION *fuse_filters_remove_matching(const char *regex, struct chassis_arena *arena);
-/* Removes a header, also with "_" for "-": CGI and its heirs read both alike. */
+/* Removes a header, in all its spellings (forwarding.h). */
 MUTATION *fuse_filters_remove_spellings(const char *name, struct chassis_arena *arena);
 /* Sets the action of a route that redirects or responds. */
 void fuse_filters_redirect(ROUTE(Route) * to, const struct fuse_redirect *redirect,
