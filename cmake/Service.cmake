@@ -60,8 +60,10 @@ function(_chassis_make_strict target contracts)
     endforeach()
     target_compile_options(${target} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:-Werror=return-type>)
     # The variables of an inlined function would seem alive, so none that has some on the stack is inlined.
+    # clang cannot tell those, and inlines only what is marked so.
     target_compile_options(${target} PRIVATE
-        "$<$<COMPILE_LANG_AND_ID:C,GNU>:--param=large-stack-frame=0;--param=large-stack-frame-growth=0>")
+        "$<$<COMPILE_LANG_AND_ID:C,GNU>:--param=large-stack-frame=0;--param=large-stack-frame-growth=0>"
+        $<$<OR:$<COMPILE_LANG_AND_ID:C,Clang>,$<COMPILE_LANG_AND_ID:CXX,Clang>>:-finline-hint-functions>)
     # clang names a wrong enum in a literal only if neither macro comes from a system header.
     set(headers chassis/)
     foreach(contract IN LISTS contracts)
@@ -125,6 +127,10 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
         # No check can see that a block has ended. So its variables stay.
         target_compile_options(${ARG_NAME} PRIVATE
             $<$<OR:$<COMPILE_LANG_AND_ID:C,GNU>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-fstack-reuse=none>)
+        if(NOT CHASSIS_SANITIZE) # the sanitizer needs the markers
+            target_compile_options(${ARG_NAME} PRIVATE
+                "$<$<OR:$<COMPILE_LANG_AND_ID:C,Clang>,$<COMPILE_LANG_AND_ID:CXX,Clang>>:SHELL:-Xclang -disable-lifetime-markers>")
+        endif()
         _chassis_find_fast_linker(linker)
         target_link_options(${ARG_NAME} PRIVATE -Wl,--build-id ${linker})
     endif()

@@ -3,6 +3,8 @@
 #include <pthread.h>
 #include <sys/param.h>
 
+#include "base/scope.h"
+
 /* Without a limit, the main thread's stack is said to reach down to the heap, which then grows into it. */
 enum { STACK_BYTES_MAX = 64 << 20 };
 
@@ -31,4 +33,27 @@ struct dead_stack dead_stack_below(const void *live)
     }
     return (struct dead_stack){whole.low,
                                dead_stack_has(whole, live) ? (uintptr_t)live - whole.low : 0};
+}
+
+struct dead_stack dead_stack_take(const void *live)
+{
+    return scope_current != NULL && scope_current->watches != 0
+               ? (struct dead_stack){(uintptr_t)live, UINTPTR_MAX}
+               : dead_stack_below(live);
+}
+
+bool dead_stack_search(uintptr_t live, const void *pointer)
+{
+    const struct dead_stack stack = dead_stack_below((const void *)live);
+    bool is_local = (uintptr_t)pointer - stack.low < stack.size;
+    const char *cause = is_local || pointer == NULL ? NULL : scope_explain_end(pointer, stack);
+    if (scope_current != NULL && (is_local || cause != NULL)) {
+        scope_current->cause = cause;
+    }
+    return is_local || cause != NULL;
+}
+
+const char *dead_stack_get_cause(void)
+{
+    return scope_current != NULL && scope_current->watches != 0 ? scope_current->cause : NULL;
 }

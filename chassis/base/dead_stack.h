@@ -1,4 +1,5 @@
-/* The part of this thread's stack that belonged to functions that have returned.
+/* The part of this thread's stack that belonged to functions that have returned. Once the present scope
+ * has other memory that has ended (scope.h), that counts too.
  *
  * Threads: any. A range is valid only on its own thread, and until the function that took it returns.
  */
@@ -8,7 +9,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Zeroed, it holds no address. */
+/* Zeroed, it holds no address. With the greatest size, `low` is the lowest live address of the stack, and
+ * each pointer needs a search. So the usual case has one comparison. */
 struct dead_stack {
     uintptr_t low, size;
 };
@@ -18,14 +20,20 @@ struct dead_stack {
 #define TAKES_DEAD_STACK __attribute__((noinline))
 /* All below the frame of the present function's caller. That includes the present frame, so no message
  * that is checked against it may point there. */
-#define DEAD_STACK() dead_stack_below(__builtin_dwarf_cfa())
+#define DEAD_STACK() dead_stack_take(__builtin_dwarf_cfa())
 
 /* Empty on a stack that is not the thread's own, as of a coroutine or a signal handler. */
 struct dead_stack dead_stack_below(const void *live);
+/* That, and what has ended in the present scope. */
+struct dead_stack dead_stack_take(const void *live);
+__attribute__((cold)) bool dead_stack_search(uintptr_t live, const void *pointer);
+/* After a finding: a text that begins with "points", or NULL if the pointer was to the stack. */
+const char *dead_stack_get_cause(void);
 
 static inline bool dead_stack_has(struct dead_stack dead, const void *pointer)
 {
-    return (uintptr_t)pointer - dead.low < dead.size;
+    return __builtin_expect((uintptr_t)pointer - dead.low < dead.size, 0) &&
+           (dead.size != UINTPTR_MAX || dead_stack_search(dead.low, pointer));
 }
 
 #endif

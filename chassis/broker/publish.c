@@ -4,12 +4,16 @@
 #include "broker/engines.h"
 #include "broker/internal.h"
 #include "broker/tracing.h"
+#include "proto/check.h"
 #include "rpc/blocking.h"
 
-int chassis_publish(struct chassis_broker *broker, const struct chassis_event *event,
-                    const struct chassis_publish_options *options, chassis_published_cb done,
-                    void *data, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_publish(struct chassis_broker *broker,
+                                     const struct chassis_event *event,
+                                     const struct chassis_publish_options *options,
+                                     chassis_published_cb done, void *data,
+                                     struct chassis_error *err)
 {
+    CHASSIS_TRY(message_check_bytes(event->data, DEAD_STACK(), __func__, err));
     return broker != NULL
                ? broker_publish_traced(broker, event, options, done, data, err)
                : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,

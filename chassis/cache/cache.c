@@ -16,6 +16,7 @@
 #include "cache/plugin.h"
 #include "cache/redis.h"
 #include "os/os.h"
+#include "proto/check.h"
 #include "rpc/blocking.h"
 #include "rpc/child.h"
 
@@ -357,9 +358,11 @@ static int change(struct chassis_cache *cache, struct chassis_view bytes,
     return rc;
 }
 
-int chassis_cache_set(struct chassis_cache *cache, struct chassis_view key,
-                      struct chassis_view value, uint64_t ttl_ms, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_cache_set(struct chassis_cache *cache, struct chassis_view key,
+                                       struct chassis_view value, uint64_t ttl_ms,
+                                       struct chassis_error *err)
 {
+    CHASSIS_TRY(message_check_bytes(value, DEAD_STACK(), __func__, err));
     return change(cache, key, &value, MIN(ttl_ms, TTL_MS_MAX), err);
 }
 

@@ -5,6 +5,7 @@
 #include "http/error_page.h"
 #include "http/protocols/gzip.h"
 #include "log/mistake.h"
+#include "proto/check.h"
 #include "rpc/call_impl.h"
 #include "rpc/span.h"
 
@@ -124,13 +125,25 @@ static void set_content_type(struct chassis_call *call, const char *content_type
     }
 }
 
-void chassis_http_answer(struct chassis_call *call, unsigned status, const char *content_type,
-                         struct chassis_view body)
+static bool is_alive(struct chassis_call *call, struct chassis_view data, struct dead_stack dead)
+{
+    struct chassis_error why;
+    if (message_check_bytes(data, dead, "a route's answer", &why) != 0) {
+        rpc_call_refuse_answer(call, &why);
+        return false;
+    }
+    return true;
+}
+
+static void answer_whole(struct chassis_call *call, unsigned status, const char *content_type,
+                         struct chassis_view body, struct dead_stack dead)
 {
     struct http_route_answer answer = {.status = status};
     struct chassis_buf compressed = {0};
     /* After the end, the reply is reported as a second answer. */
-    if (http_route_may_answer(call, status)) {
+    if (!is_alive(call, body, dead)) {
+        body = chassis_view(NULL, 0);
+    } else if (http_route_may_answer(call, status)) {
         if (http_choose_gzip(call, status) && body.len != 0 && body.len <= INT32_MAX) {
             http_pairs_add(&answer.headers, "content-encoding", "gzip");
             http_compress(body, HTTP_GZIP, &compressed);
@@ -141,6 +154,12 @@ void chassis_http_answer(struct chassis_call *call, unsigned status, const char 
     }
     chassis_call_reply_bytes(call, body);
     chassis_buf_fini(&compressed);
+}
+
+TAKES_DEAD_STACK void chassis_http_answer(struct chassis_call *call, unsigned status,
+                                          const char *content_type, struct chassis_view body)
+{
+    answer_whole(call, status, content_type, body, DEAD_STACK());
 }
 
 void chassis_http_begin(struct chassis_call *call, unsigned status, const char *content_type)
@@ -177,20 +196,24 @@ void http_run_function(struct chassis_call *call, rpc_step_fn step, void *data)
     }
 }
 
-int chassis_http_text(struct chassis_call *call, const char *text)
+TAKES_DEAD_STACK int chassis_http_text(struct chassis_call *call, const char *text)
 {
-    chassis_http_answer(call, 200, "text/plain; charset=utf-8", chassis_view_str(text));
+    answer_whole(call, 200, "text/plain; charset=utf-8", chassis_view_str(text), DEAD_STACK());
     return 0;
 }
 
-int chassis_http_html(struct chassis_call *call, const char *html)
+TAKES_DEAD_STACK int chassis_http_html(struct chassis_call *call, const char *html)
 {
-    chassis_http_answer(call, 200, HTTP_HTML_TYPE, chassis_view_str(html));
+    answer_whole(call, 200, HTTP_HTML_TYPE, chassis_view_str(html), DEAD_STACK());
     return 0;
 }
 
-int chassis_http_redirect(struct chassis_call *call, const char *location)
+TAKES_DEAD_STACK int chassis_http_redirect(struct chassis_call *call, const char *location)
 {
+    if (!is_alive(call, chassis_view(location, location != NULL), DEAD_STACK())) {
+        chassis_call_finish(call);
+        return 0;
+    }
     if (location == NULL || location[0] == '\0') {
         chassis_call_fail(call, CHASSIS_INTERNAL, "chassis_http_redirect has got no location");
         return 0;

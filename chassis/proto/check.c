@@ -12,29 +12,48 @@ enum { DEPTH_MAX = 512 }; /* more than any decoder takes */
 /* What is wrong, and where. The path is put together on the way back up. */
 struct flaw {
     struct dead_stack dead;
-    bool is_outgoing;
+    bool is_outgoing, takes_any_text;
     const char *what;
     char path[256];
 };
 
 static const char is_local[] =
     "points to a local variable of a function that has returned: copy it into the answer arena";
+static const char has_no_items[] = "has a count, but no items";
 static const char is_not_text[] = "is not valid UTF-8";
 const char message_dead_text[] = "\xff";
 void (*message_dead_hook)(const char *text);
+
+static const char *describe_death(void)
+{
+    const char *cause = dead_stack_get_cause();
+    return cause != NULL ? cause : is_local;
+}
 
 void message_log_dead_field(const ProtobufCMessageDescriptor *type,
                             const ProtobufCFieldDescriptor *field)
 {
     char name[256], text[400];
     snprintf(name, sizeof name, "%s.%s", type->name, field->name);
-    log_mistake("a field points to a local variable of a function that has returned, so its "
-                "message is not sent",
-                "field", name);
+    const char *cause = dead_stack_get_cause();
+    snprintf(text, sizeof text, "a field %s, so its message is not sent",
+             cause != NULL ? cause : "points to a local variable of a function that has returned");
+    log_mistake(text, "field", name);
     if (message_dead_hook != NULL) {
-        snprintf(text, sizeof text, "field '%s' %s", name, is_local);
+        snprintf(text, sizeof text, "field '%s' %s", name, describe_death());
         message_dead_hook(text);
     }
+}
+
+int message_refuse_dead_bytes(const char *function, struct chassis_error *err)
+{
+    char text[400];
+    snprintf(text, sizeof text, "the data of %s %s", function, describe_death());
+    log_mistake(text, "function", function);
+    if (message_dead_hook != NULL) {
+        message_dead_hook(text);
+    }
+    return chassis_error_set(err, CHASSIS_INTERNAL, "%s", text);
 }
 
 static bool check_message(const ProtobufCMessage *message, unsigned depth, struct flaw *flaw);
@@ -83,9 +102,13 @@ static inline bool check_value(ProtobufCType type, const void *member, bool need
         return found(flaw, is_local);
     }
     if (type == PROTOBUF_C_TYPE_MESSAGE) {
-        return check_message(value, depth + 1, flaw);
+        return dead_stack_has(flaw->dead, ((const ProtobufCMessage *)value)->descriptor)
+                   ? found(flaw, is_local)
+                   : check_message(value, depth + 1, flaw);
     }
-    return value == protobuf_c_empty_string || chassis_utf8_valid(chassis_view_str(value)) ||
+    return value == protobuf_c_empty_string ||
+           (value != message_dead_text &&
+            (flaw->takes_any_text || chassis_utf8_valid(chassis_view_str(value)))) ||
            found(flaw, value == message_dead_text ? is_local : is_not_text);
 }
 
@@ -114,7 +137,7 @@ static inline __attribute__((always_inline)) bool check_field(const ProtobufCMes
     size_t n = *(const size_t *)quantifier;
     const char *items = *(const void *const *)member;
     if (n != 0 && (items == NULL || dead_stack_has(flaw->dead, items))) {
-        found(flaw, items == NULL ? "has a count, but no items" : is_local);
+        found(flaw, items == NULL ? has_no_items : is_local);
         return found_in(flaw, message, field, SIZE_MAX);
     }
     size_t size = bytes ? sizeof(ProtobufCBinaryData) : sizeof(void *);
@@ -162,6 +185,9 @@ static int check_whole(const ProtobufCMessage *message, struct flaw *flaw, int o
     int code = flaw->what == is_local      ? CHASSIS_INTERNAL
                : flaw->what == is_not_text ? CHASSIS_MALFORMED
                                            : other_code;
+    if (flaw->what == is_local || (flaw->what == has_no_items && dead_stack_get_cause() != NULL)) {
+        flaw->what = describe_death(); /* a copy has no items in the place of dead ones */
+    }
     return flaw->path[0] != '\0'
                ? chassis_error_set(err, code, "field '%s' %s", flaw->path, flaw->what)
                : chassis_error_set(err, code, "the message %s", flaw->what);
@@ -171,7 +197,7 @@ int chassis_message_check(const ProtobufCMessage *message, struct chassis_error 
 {
     struct flaw flaw; /* without an initialiser, which would fill its path */
     flaw.dead = (struct dead_stack){0};
-    flaw.is_outgoing = false;
+    flaw.is_outgoing = flaw.takes_any_text = false;
     return check_whole(message, &flaw, CHASSIS_MALFORMED, err);
 }
 
@@ -181,5 +207,18 @@ int message_check_live(const ProtobufCMessage *message, struct dead_stack dead, 
     struct flaw flaw;
     flaw.dead = dead;
     flaw.is_outgoing = true;
+    flaw.takes_any_text = false;
     return check_whole(message, &flaw, other_code, err);
+}
+
+int message_check_not_dead(const ProtobufCMessage *message, struct dead_stack dead,
+                           struct chassis_error *err)
+{
+    struct flaw flaw;
+    flaw.dead = dead;
+    flaw.is_outgoing = false;
+    flaw.takes_any_text = true;
+    return check_whole(message, &flaw, CHASSIS_MALFORMED, err) == CHASSIS_INTERNAL
+               ? CHASSIS_INTERNAL
+               : 0;
 }

@@ -8,6 +8,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
+#include <chassis/buf.h>
 #include <chassis/error.h>
 
 #include "base/dead_stack.h"
@@ -25,6 +26,18 @@ static inline int message_check_outgoing(const ProtobufCMessage *message, struct
 {
     return message_check_live(message, dead, CHASSIS_INTERNAL, err);
 }
+/* CHASSIS_INTERNAL for a pointer into `dead`. Other flaws end the search, and give 0. */
+int message_check_not_dead(const ProtobufCMessage *message, struct dead_stack dead,
+                           struct chassis_error *err);
+int message_refuse_dead_bytes(const char *function, struct chassis_error *err);
+/* The same for the raw data that an author has given to `function`. `err` may be NULL. */
+static inline int message_check_bytes(struct chassis_view data, struct dead_stack dead,
+                                      const char *function, struct chassis_error *err)
+{
+    return data.len != 0 && dead_stack_has(dead, data.data)
+               ? message_refuse_dead_bytes(function, err)
+               : 0;
+}
 /* For a field that is not sent: warns once if it has a value all the same. */
 void message_warn_if_dropped(const ProtobufCMessage *message,
                              const ProtobufCFieldDescriptor *field);
@@ -38,5 +51,7 @@ extern const char message_dead_text[];
 extern void (*message_dead_hook)(const char *text);
 /* The request of the call that this thread handles, or NULL. The module rpc defines it. */
 __attribute__((weak)) const ProtobufCMessage *message_of_current_call(void);
+/* Makes that call end with CHASSIS_INTERNAL, if there is one. Likewise. */
+__attribute__((weak)) void message_fail_current_call(const struct chassis_error *why);
 
 #endif

@@ -51,7 +51,8 @@ bool message_copy_value(const ProtobufCMessageDescriptor *type,
     bool has_died = is_dead(type, field, dead, *pointer);
     if (field->type == PROTOBUF_C_TYPE_STRING) {
         *pointer = has_died ? message_dead_text : chassis_arena_strdup(arena, *pointer);
-    } else if (has_died || ((const ProtobufCMessage *)*pointer)->descriptor == NULL) {
+    } else if (has_died || ((const ProtobufCMessage *)*pointer)->descriptor == NULL ||
+               is_dead(type, field, dead, ((const ProtobufCMessage *)*pointer)->descriptor)) {
         const ProtobufCMessageDescriptor *inner = field->descriptor;
         *pointer = chassis_arena_zalloc(arena, inner->sizeof_message);
     } else {

@@ -39,6 +39,17 @@ static bool is_alone_in_oneof(const ProtobufCMessageDescriptor *type,
     return true;
 }
 
+static bool has_other_type_in_oneof(const ProtobufCMessageDescriptor *type,
+                                    const ProtobufCFieldDescriptor *field)
+{
+    for (const ProtobufCFieldDescriptor *f = type->fields; f < type->fields + type->n_fields; f++) {
+        if (f->offset == field->offset && f->type != field->type) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Marks a field as set that has a value, but not its case or flag. */
 static __attribute__((noinline)) void mark_as_set(ProtobufCMessage *message,
                                                   const ProtobufCFieldDescriptor *field)
@@ -135,6 +146,9 @@ void chassis_mark_set_(ProtobufCMessage *message, const void *member, const char
                    *(const void *const *)member == NULL;
     uint32_t set = (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 ? field->id : 1;
     *(uint32_t *)((char *)message + field->quantifier_offset) = is_null ? 0 : set;
+    if (!is_number(field) && has_other_type_in_oneof(message->descriptor, field)) {
+        scope_watch(SCOPE_WATCHES_ONEOFS);
+    }
 }
 
 /* ---- lifetime ---- */
@@ -164,27 +178,28 @@ static void *alloc_within_bound(size_t len)
 
 /* The copies of one variable are used in turn. That is safe, because a variable has ended when
  * another has its address. */
-static void *alloc_in_turn(const void *variable, size_t len)
+static void *alloc_in_turn(const void *variable, size_t len, bool is_literal)
 {
-    struct scope_origin *origin = scope_get_origin(variable, len);
+    struct scope_origin *origin = len != 0 ? scope_get_origin(variable, len) : NULL;
     if (origin == NULL) {
         return NULL;
     }
-    void **copy = &origin->copies[origin->uses++ % SCOPE_ORIGIN_COPIES];
-    if (*copy == NULL) {
-        *copy = chassis_arena_alloc(&scope_current->arena, len);
-    }
-    return *copy;
+    origin->is_literal = is_literal;
+    return scope_take_copy(origin);
 }
 
-/* The arena of a full scope, for the first literals that this code makes there. Copies that were used
- * in turn would hide from the check of an answer that its literals have ended. */
+static bool is_scope_full(void)
+{
+    const struct scope *scope = scope_current;
+    return scope != NULL && scope->arena.limit != 0 && scope->is_full;
+}
+
+/* The arena of a full scope, for the first literals that this code makes there. They last until
+ * the answer is sent. */
 static struct chassis_arena *get_spare_arena(const void *code)
 {
-    struct scope *scope = scope_current;
-    bool is_full = scope != NULL && scope->arena.limit != 0 && scope->is_full;
-    struct scope_origin *origin = is_full ? scope_get_origin(code, 0) : NULL;
-    return origin != NULL && origin->uses++ < SCOPE_ORIGIN_COPIES ? &scope->arena : NULL;
+    struct scope_origin *origin = is_scope_full() ? scope_get_origin(code, 0) : NULL;
+    return origin != NULL && origin->uses++ < SCOPE_ORIGIN_COPIES ? &scope_current->arena : NULL;
 }
 
 /* AddressSanitizer may keep local variables on a stack of its own. */
@@ -204,7 +219,7 @@ void *chassis_outlive_(const void *data, size_t len)
 {
     void *copy = alloc_within_bound(len);
     if (copy == NULL) {
-        copy = alloc_in_turn(data, len);
+        copy = alloc_in_turn(data, len, false);
     }
     return copy != NULL ? memcpy(copy, data, len) : (void *)(uintptr_t)data;
 }
@@ -216,7 +231,9 @@ __attribute__((noinline)) void *chassis_literal_(ProtobufCMessage *message)
     void *copy = alloc_within_bound(len);
     if (copy == NULL) {
         struct chassis_arena *spare = get_spare_arena(__builtin_return_address(0));
-        copy = spare != NULL ? chassis_arena_alloc(spare, len) : NULL;
+        copy = spare != NULL     ? chassis_arena_alloc(spare, len)
+               : is_scope_full() ? alloc_in_turn(message, len, true)
+                                 : NULL;
     }
     return copy != NULL ? memcpy(copy, message, len) : message;
 }

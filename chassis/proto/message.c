@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "base/default_arena.h"
+#include "proto/check.h"
 #include "proto/wire.h"
 
 /* protobuf-c's allocator over an arena. Memory is released only with the arena. */
@@ -65,10 +66,20 @@ void chassis_message_encode(const ProtobufCMessage *message, struct chassis_buf 
     out->data[out->len] = 0;
 }
 
-void chassis_encode(const void *message, struct chassis_buf *out)
+/* It has no status. So a message with a dead pointer becomes a byte that no decoder takes. */
+TAKES_DEAD_STACK void chassis_encode(const void *message, struct chassis_buf *out)
 {
-    if (message != NULL) {
+    struct chassis_error why;
+    if (message == NULL) {
+        return;
+    }
+    if (message_check_not_dead(message, DEAD_STACK(), &why) == 0) {
         chassis_message_encode(message, out);
+        return;
+    }
+    chassis_buf_append_str(out, message_dead_text);
+    if (message_fail_current_call != NULL) {
+        message_fail_current_call(&why);
     }
 }
 

@@ -6,6 +6,7 @@
 #include "os/backlog.h"
 #include "os/blocked.h"
 #include "os/os.h"
+#include "proto/check.h"
 #include "rpc/deliver.h"
 #include "rpc/server_impl.h"
 
@@ -260,8 +261,19 @@ TAKES_DEAD_STACK void chassis_call_reply(struct chassis_call *call, const void *
     rpc_call_reply(call, message, DEAD_STACK());
 }
 
-void chassis_call_reply_bytes(struct chassis_call *call, struct chassis_view encoded)
+static void refuse_dead_bytes(struct chassis_call *call, struct chassis_view bytes,
+                              struct dead_stack dead, const char *function)
 {
+    struct chassis_error why;
+    if (message_check_bytes(bytes, dead, function, &why) != 0) {
+        rpc_call_refuse_answer(call, &why);
+    }
+}
+
+TAKES_DEAD_STACK void chassis_call_reply_bytes(struct chassis_call *call,
+                                               struct chassis_view encoded)
+{
+    refuse_dead_bytes(call, encoded, DEAD_STACK(), __func__);
     call_answer(call, NULL, (struct dead_stack){0}, encoded);
 }
 
@@ -338,10 +350,11 @@ static int wait_writable(struct chassis_call *call, unsigned seen)
 static void watch_growth(struct chassis_call *call)
 {
     enum { GROWTHS_MAX = 1000, GROWN_BYTES_MAX = 8 << 20 };
-    if (call->answer_arena.used == call->growth.used) {
+    size_t used = atomic_load_explicit(&call->growth.seen, memory_order_relaxed);
+    if (used == call->growth.used) {
         return;
     }
-    call->growth.used = call->answer_arena.used;
+    call->growth.used = used;
     if (++call->growth.times > GROWTHS_MAX && call->growth.used > GROWN_BYTES_MAX) {
         log_mistake("the answer arena of a stream grows with each message: begin the loop's body "
                     "with CHASSIS_BLOCK_ARENA()",
@@ -384,8 +397,9 @@ TAKES_DEAD_STACK int chassis_call_send(struct chassis_call *call, const void *me
     return call_send(call, message, DEAD_STACK(), chassis_view(NULL, 0));
 }
 
-int chassis_call_send_bytes(struct chassis_call *call, struct chassis_view encoded)
+TAKES_DEAD_STACK int chassis_call_send_bytes(struct chassis_call *call, struct chassis_view encoded)
 {
+    refuse_dead_bytes(call, encoded, DEAD_STACK(), __func__);
     return call_send(call, NULL, (struct dead_stack){0}, encoded);
 }
 

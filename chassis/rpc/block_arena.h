@@ -11,9 +11,8 @@
 struct chassis_block_arena_ {
     struct chassis_block_arena_ *outer;
     struct chassis_call *call;
-    struct chassis_arena arena;
-    struct chassis_table lists; /* in that arena (lists.c) */
-    struct scope scope;
+    struct scope_block memory;
+    struct chassis_table lists; /* in its arena (lists.c) */
 };
 
 extern _Thread_local struct chassis_block_arena_ *rpc_innermost_block;

@@ -123,11 +123,12 @@ struct chassis_arena *chassis_call_answer_arena(struct chassis_call *call)
 {
     struct chassis_block_arena_ *block = rpc_find_block(call);
     if (block != NULL) {
-        return &block->arena;
+        return &block->memory.arena;
     }
     if (call->answer_arena.limit == 0) {
         chassis_arena_init(&call->answer_arena, NULL, 0, 0);
     }
+    atomic_store_explicit(&call->growth.seen, call->answer_arena.used, memory_order_relaxed);
     return &call->answer_arena;
 }
 
@@ -135,6 +136,14 @@ struct chassis_arena *arena_of_current_call(void)
 {
     struct chassis_call *call = chassis_current();
     return call != NULL && !chassis_call_ended(call) ? chassis_call_answer_arena(call) : NULL;
+}
+
+void message_fail_current_call(const struct chassis_error *why)
+{
+    struct chassis_call *call = chassis_current();
+    if (call != NULL && !chassis_call_ended(call)) {
+        rpc_call_refuse_answer(call, why);
+    }
 }
 
 const ProtobufCMessage *message_of_current_call(void)

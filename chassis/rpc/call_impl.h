@@ -151,9 +151,10 @@ struct chassis_call {
     atomic_uint_fast64_t bytes_out;
     atomic_uint messages_out;
     struct {
-        size_t used;    /* of the answer arena, at the last send */
+        atomic_size_t seen; /* what the answer arena had used when its last user asked for it */
+        size_t used;        /* that, at the last send */
         unsigned times; /* that it had grown by a send */
-    } growth;           /* only the handler's thread touches it */
+    } growth;           /* only the handler's thread touches the last two */
 
     struct chassis_trace trace;
     atomic_bool has_trace; /* for threads that find the call in the list of open ones */

@@ -6,6 +6,7 @@
 
 #include "base/arena_checks.h"
 #include "base/assert.h"
+#include "base/scope.h"
 #include "log/mistake.h"
 #include "proto/check.h"
 #include "rpc/call_impl.h"
@@ -24,10 +25,19 @@ static __attribute__((cold)) void show_to_sanitizer(const void *message, struct 
 
 void rpc_call_end_with(struct chassis_call *call, int code, const struct chassis_error *err)
 {
+    if (code > 0) {
+        log_mistake("a function has returned a positive number, which is no status: for 404, "
+                    "return chassis_error_set(err, CHASSIS_NOT_FOUND, ...)",
+                    "method", chassis_call_method(call)->path);
+    }
     if (code == 0) {
         chassis_call_finish(call);
     } else if (err != NULL && err->code == code) {
         chassis_call_fail_error(call, err);
+    } else if (code > 0) {
+        chassis_call_fail(call, CHASSIS_UNKNOWN,
+                          "the handler has returned %d, which is no status of <chassis/error.h>",
+                          code);
     } else { /* any text in `err` is about another failure */
         if (code == -1) {
             log_mistake(
@@ -35,7 +45,6 @@ void rpc_call_end_with(struct chassis_call *call, int code, const struct chassis
                 "PERMISSION_DENIED (403): return chassis_error_set(err, CHASSIS_INTERNAL, ...)",
                 "method", chassis_call_method(call)->path);
         }
-        code = code < 0 ? code : CHASSIS_UNKNOWN;
         chassis_call_fail(call, code, "%s", chassis_status_text(code));
     }
 }
@@ -47,6 +56,9 @@ TAKES_DEAD_STACK void chassis_call_end(struct chassis_call *call, int code, cons
         (message == NULL && chassis_call_method(call)->kind == CHASSIS_SERVER_STREAM)) {
         rpc_call_end_with(call, code, err);
         return;
+    }
+    if (scope_current != NULL && (scope_current->watches & SCOPE_WATCHES_COPIES) != 0) {
+        scope_watch(SCOPE_WATCHES_ANSWER);
     }
     if (arena_has_sanitizer()) {
         show_to_sanitizer(message, DEAD_STACK());

@@ -7,6 +7,7 @@
 #include <chassis/short_names.h>
 
 #include "base/assert.h"
+#include "proto/check.h"
 #include "proto/copy.h"
 #include "proto/member.h"
 #include "rpc/block_arena.h"
@@ -41,8 +42,7 @@ struct chassis_block_arena_ *chassis_begin_block_(void)
     block->outer = rpc_innermost_block;
     block->call = require_call("CHASSIS_BLOCK_ARENA");
     block->lists = (struct chassis_table){0};
-    chassis_arena_init(&block->arena, NULL, 0, 0);
-    scope_begin(&block->scope, true);
+    scope_begin_block(&block->memory);
     return rpc_innermost_block = block;
 }
 
@@ -51,9 +51,8 @@ void chassis_end_block_(struct chassis_block_arena_ **ended)
     struct chassis_block_arena_ *block = *ended;
     CHASSIS_ASSERT(block == rpc_innermost_block);
     rpc_innermost_block = block->outer;
-    scope_end(&block->scope);
     chassis_table_fini(&block->lists, NULL);
-    chassis_arena_fini(&block->arena);
+    scope_end_block(&block->memory);
     free(block);
 }
 
@@ -121,6 +120,10 @@ TAKES_DEAD_STACK void chassis_append_(ProtobufCMessage *message, const void *mem
     size_t *n = (size_t *)((char *)message + field->quantifier_offset), size = member_size(field);
     struct dead_stack dead = DEAD_STACK();
     if (*n != 0 && (*items == NULL || dead_stack_has(dead, *items))) {
+        if (*items != NULL && dead_stack_get_cause() != NULL) { /* it may come alive again */
+            message_log_dead_field(type, field);
+            *items = NULL;
+        }
         return; /* the check of the message names that list */
     }
     char *array = make_room(call, *items, *n, size);

@@ -115,14 +115,14 @@ static __attribute__((cold)) int refuse_dead(struct chassis_sql *sql, size_t val
 {
     struct chassis_error why = {0};
     char part[32] = "its text";
+    const char *cause = dead_stack_get_cause();
     CHASSIS_TRY(sql_check_use(sql, err));
     if (value_number != 0) {
         snprintf(part, sizeof part, "value $%zu", value_number);
     }
-    chassis_error_set(&why, CHASSIS_INTERNAL,
-                      "a statement is not run, because %s points to a local variable of a function "
-                      "that has returned",
-                      part);
+    chassis_error_set(&why, CHASSIS_INTERNAL, "a statement is not run, because %s %s", part,
+                      cause != NULL ? cause
+                                    : "points to a local variable of a function that has returned");
     if (sql->txn != NULL && sql->txn->failure.code == 0) {
         sql->txn->failure = why;
     }

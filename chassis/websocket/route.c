@@ -1,6 +1,7 @@
 /* A WebSocket as an HTTP route, and the operations in which its call differs from a route's. */
 #include "websocket/route.h"
 
+#include "proto/check.h"
 #include "rpc/call_impl.h"
 #include "runtime/internal.h"
 #include "websocket/internal.h"
@@ -12,8 +13,10 @@ enum { PING_INTERVAL_MS = 30000 };
 /* Carries the kind of a message through chassis_call_send_bytes, which waits for room. */
 static _Thread_local bool sends_text;
 
-int chassis_websocket_send(struct chassis_call *call, struct chassis_websocket_message message)
+TAKES_DEAD_STACK int chassis_websocket_send(struct chassis_call *call,
+                                            struct chassis_websocket_message message)
 {
+    CHASSIS_TRY(message_check_bytes(message.data, DEAD_STACK(), __func__, NULL));
     CHASSIS_TRY(ws_validate_message(message));
     sends_text = !message.binary;
     int rc = chassis_call_send_bytes(ws_of_call(call)->call, message.data);

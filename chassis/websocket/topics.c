@@ -3,6 +3,7 @@
 #include <search.h>
 
 #include "websocket/internal.h"
+#include "proto/check.h"
 
 enum { TOPICS_MAX = 256, NAME_BYTES_MAX = 255 }; /* of one socket */
 
@@ -148,8 +149,10 @@ static int send_to_subscribers(struct topic *topic, struct chassis_websocket_mes
     return n_sent;
 }
 
-int chassis_websocket_publish(const char *topic, struct chassis_websocket_message message)
+TAKES_DEAD_STACK int chassis_websocket_publish(const char *topic,
+                                               struct chassis_websocket_message message)
 {
+    CHASSIS_TRY(message_check_bytes(message.data, DEAD_STACK(), __func__, NULL));
     CHASSIS_TRY(ws_validate_message(message));
     struct websocket *cut = NULL;
     pthread_mutex_lock(&mutex);

@@ -31,13 +31,14 @@
  *
  * A literal lives until its handler has returned and the answer is sent. So it does in a route, a form, a
  * consumer, background work, a cache's loader and a test. It ends with its block in a handler that sends a
- * stream, on any other thread, in a coroutine, and once a handler has made 1 MiB of literals and queries.
+ * stream, on any other thread, and in a coroutine. Once a handler has made 1 MiB of literals and queries, a
+ * loop keeps only its last 16, and in C++ none. Use …_new or CHASSIS_APPEND for more.
  * In C++, one that is static or on the heap lives as long as its object.
  *
- * A message or a query is refused if it points to a local variable of a function that has returned. That
- * cannot be seen if the function was inlined, or if the sender's own frame has taken the variable's place.
- * Nor does chassis_encode look. With gcc, chassis_service makes local variables outlast their blocks, and
- * STRICT keeps C functions that have some from being inlined. A coroutine's stack must not be a local array.
+ * A message, a query or a body is refused if it points to a local variable of a function that has returned.
+ * That cannot be seen if the function was inlined, or if the sender's own frame has taken the variable's
+ * place. So chassis_service makes local variables outlast their blocks, and STRICT keeps functions that
+ * may have some from being inlined. A coroutine's stack must not be a local array.
  *
  * A literal gives each field that is zero its default, so a string of proto3 is "". A required number of
  * proto2 stays as it is. An optional field that is not zero counts as set. Give an optional number
@@ -79,12 +80,15 @@ extern "C" {
 #define CHASSIS_SET(message, field, ...)                                                           \
     do {                                                                                           \
         __typeof__(&*(message)) const chassis_of_ = (message);                                     \
+        _Static_assert(CHASSIS_IS_SINGLE_(*CHASSIS_AS_POINTER_(chassis_of_->field)),               \
+                       "this field is a list: use CHASSIS_APPEND");                                \
         chassis_of_->field = (__VA_ARGS__);                                                        \
         chassis_mark_set_(&chassis_of_->base, &chassis_of_->field, #field);                        \
     } while (0)
 
 /* Gives the rest of the block an answer arena of its own, and frees that at the block's end. With it end
  * the literals, lists and results that were made there, so put none of them into an older message.
+ * Such a message is refused, as far as they were among the block's first 32 KiB.
  *     for (…) {
  *         CHASSIS_BLOCK_ARENA();
  *         CHASSIS_TRY(shop_export_send(call, make_order(i)));
@@ -129,6 +133,13 @@ struct chassis_any_message_ {
     ((__builtin_classify_type(element) == __builtin_classify_type("")) ==                          \
          (__builtin_classify_type(item) == __builtin_classify_type("")) &&                         \
      (CHASSIS_IS_ANY_(item) || !CHASSIS_IS_ANY_(1 ? (element) : (item))))
+/* A field that is no list is a number, bytes, or a pointer to a text or a message. */
+#define CHASSIS_AS_POINTER_(field)                                                                 \
+    __builtin_choose_expr(__builtin_classify_type(field) == __builtin_classify_type(""), field, "")
+#define CHASSIS_IS_SINGLE_(pointee)                                                                \
+    _Generic(pointee, char : 1, ProtobufCBinaryData : 0, default                                   \
+             : __builtin_classify_type(pointee) ==                                                 \
+                   __builtin_classify_type(*(ProtobufCMessage *)0))
 #define CHASSIS_IS_ANY_(x) _Generic((x), void * : 1, const void * : 1, default : 0)
 #define CHASSIS_POINTEE_(m)                                                                        \
     (*_Generic((m), void *: (struct chassis_any_message_ *)0,                                      \

@@ -5,6 +5,7 @@ import glob
 import json
 import os
 import re
+import socket
 import struct
 from pathlib import Path
 
@@ -30,11 +31,13 @@ RIGHT = {
     "cxx_long_literal_changed": {"rows": [{"name": "x" * 400, "count": 2}]},
     "cxx_text_copied": {"note": "x" * 100},
     "literal_of_coroutine": EUROS, "cxx_static_literal": EUROS, "cxx_static_query": {"id": "Ann"},
+    "blocks_within_blocks": EUROS, "text_over_text": {"coupon": "Ann"},
     # As the manual says.
     "zero_in_literal": {}, "item_changed_later": {"rows": [{"count": 1}]},
     "literal_reused": {"tips": [{"unit": "EUR"}] * 2},
 }
 AFTER_THE_BOUND = {"literal_after_long_list": EUROS, "branch_after_long_list": EUROS,
+                   "literals_of_helper_in_long_list": {"sum": {"cents": "29999"}},
                    "queries_in_branch_after_long_list": {"id": "Ann", "note": "Ann"}}
 # The answer, and what the log says.
 WARNED = {
@@ -46,13 +49,19 @@ WARNED = {
     "two_types_under_one_key": ({**EUROS, "rows": [{"name": "tea"}]}, "a value of another type"),
 }
 LOCAL = "' points to a local variable"
+BLOCK, BOUND = "' points into a CHASSIS_BLOCK_ARENA", "has ended: in a stream, and after 1 MiB"
 FAILED = {
+    "block_in_list": f"'rows{BLOCK}", "block_in_request": f"'sum{BLOCK}", "block_in_result": f"'id{BLOCK}",
+    "too_many_literals_in_answer": BOUND, "too_many_literals_in_request": BOUND, "too_many_queries": BOUND,
+    "number_over_text": "'coupon' points to no memory", "text_over_message": "'amount' points to no memory",
+    "local_encoded": f"'id{LOCAL}", "local_in_cache": "chassis_cache_set points to a local",
+    "local_as_event_data": "chassis_publish points to a local",
     "local_uuid": f"'id{LOCAL}", "local_large_text": f"'id{LOCAL}", "local_bytes": f"'seal{LOCAL}",
     "local_numbers": f"'numbers{LOCAL}", "local_words": f"'words{LOCAL}", "cxx_short_string": f"'id{LOCAL}",
     "local_in_item": f"'rows[0].name{LOCAL}", "local_in_later_item": f"'rows[40].name{LOCAL}",
     "local_in_request": f"Mirror': field 'id{LOCAL}", "local_in_fanout": f"Mirror': field 'id{LOCAL}",
     "local_in_event": f"'id{LOCAL}", "local_in_loader": f"loader: field 'name{LOCAL}",
-    "too_many_literals_in_answer": f"]{LOCAL}", "cxx_local_looks_empty": f"'id{LOCAL}",
+    "cxx_local_looks_empty": f"'id{LOCAL}",
     "local_as_statement": "its text points to a local", "local_in_query": "$1 points to a local",
     "local_list_in_query": "$1 points to a local",
     "invalid_text": "'id' is not valid UTF-8", "request_without_init": "__INIT",
@@ -80,9 +89,10 @@ def build(running, compiler, *flags, package="chassis"):
     cxx = {"gcc": "g++", "clang": "clang++"}[compiler]
     options = [*flags, "-w", "-D_GNU_SOURCE", "-DCHASSIS_SHORT_NAMES", f"-I{contract}",
                *must("pkg-config", "--cflags", "chassis").split()]
-    must(compiler, "-std=c17", "-c", SLIPS / "slips.c", SLIPS / "stacks.c", *options, cwd=work)
+    must(compiler, "-std=c17", "-c", SLIPS / "slips.c", SLIPS / "stacks.c", SLIPS / "ended.c", *options,
+         cwd=work)
     must(cxx, "-std=c++17", "-c", SLIPS / "cxx_slips.cc", *options, cwd=work)
-    must(cxx, "-o", "slips", *flags, "-Wl,--export-dynamic-symbol=slip_*", "slips.o", "stacks.o",
+    must(cxx, "-o", "slips", *flags, "-Wl,--export-dynamic-symbol=slip_*", "slips.o", "stacks.o", "ended.o",
          "cxx_slips.o", *glob.glob(f"{contract}/*.o"), *must("pkg-config", "--libs", package).split(),
          cwd=work)
     return f"{work}/slips"
@@ -131,6 +141,10 @@ def try_all(running, compiler, level):
             status, answer = ask(service, slip, content_type)
             check(status == 500 and text in answer["message"], f"{slip} by {content_type}: {answer}")
         wait_for(f"{slip} in the log", lambda: text in log_of(service))
+    for slip, text in ("404", "has returned 404"), *((how, "to a local") for how in ("bytes", "text", "moved")):
+        status, _, body = processes.http(service.url(f"/slips/{slip}"))
+        check(status == 500 and text in body.decode(), f"the route {slip}: {status} {body}")
+    wait_for("the status in the log", lambda: "a positive number" in log_of(service))
     check(log_of(service).count("till.v1.Bill.note") == 1, "a warning comes once")
 
 
@@ -163,6 +177,19 @@ def redis_keeps_the_type_beside_the_value(running):
         check(ask(service, "two_types_under_one_key") == (200, expected), "each type gets its own value")
     wait_for("the warning", lambda: text in log_of(service))
     check(redis.cli("--no-raw", "GET", "main:7").endswith('x03tea"'), "an older instance can read the value")
+
+
+@heavy("a call is late after 10 s")
+@release_only("it builds against the library")
+def a_lock_that_try_has_left_held_is_named(running):
+    service = start(running, build(running, "gcc", "-O0"))
+    check(processes.http(service.url("/slips/lock"))[0] == 404, "the first call fails as it should")
+    with socket.create_connection(("127.0.0.1", service.ports["http"])) as second:
+        second.sendall(b"GET /slips/lock HTTP/1.1\r\nhost: localhost\r\n\r\n")
+        line = wait_for("a warning of the second", lambda: next(
+            (line for line in log_of(service).splitlines() if "a call is not answered" in line), None), 90)
+    check("/slips" in line and "stack" in line, f"it names the route, and where that waits: {line}")
+    service.kill()  # its worker never ends
 
 
 def peak_mib(service):
@@ -241,10 +268,10 @@ chassis_service(NAME old SOURCES old.c SHORT_NAMES LIBS api)""".replace("@projec
         missed = [slip for n, slip in enumerate(slips) if n not in named]
         check(not missed, f"{compiler} names each of {len(slips)} slips {missed or ''}")
         check(not re.search(r"(right|old)\.c:\d+:\d+: ", said), "nothing in right code, or an older project")
-    said = must(source / "gcc/inlined")
-    check(f"'numbers{LOCAL}" in said, f"gcc inlines no function with a local array: {said}")
+        said = must(source / compiler / "inlined")
+        check(f"'numbers{LOCAL}" in said, f"{compiler} inlines no function with a local array: {said}")
 
 
 main(gcc_without_optimisation, gcc_with_optimisation, clang_without_optimisation, clang_with_optimisation,
      redis_keeps_the_type_beside_the_value, loops_and_streams_run_in_level_memory, a_test_names_the_rest,
-     the_compiler_names_wrong_types_and_ignored_statuses)
+     the_compiler_names_wrong_types_and_ignored_statuses, a_lock_that_try_has_left_held_is_named)

@@ -12,7 +12,7 @@
 
 struct chassis_sql *db;
 struct chassis_client *till;
-static struct chassis_cache *cache;
+struct chassis_cache *cache;
 static struct chassis *self;
 
 /* ---- literals and queries ---- */
@@ -539,6 +539,9 @@ static void setup(struct chassis *c)
     till = chassis_target(c, "till");
     db = chassis_database(c, "main");
     cache = chassis_cache(c, "main");
+    chassis_with_http_route(c, &(struct chassis_http_route){"GET", "/slips",
+                                                            .function = answer_with_slip,
+                                                            .reach = CHASSIS_REACH_PREFIX});
     chassis_with_broker(c, &chassis_broker_catalyst);
     chassis_with_rpc_handler(c, till_service_from(&functions, NULL));
 }

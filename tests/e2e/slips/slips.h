@@ -13,7 +13,11 @@ extern "C" {
     int slip_##name(struct chassis_call *call, const till_Question *req, till_Bill *res,           \
                     struct chassis_error *err)
 
+int answer_with_slip(struct chassis_call *call, const struct chassis_http_request *request,
+                     struct chassis_error *err);
+
 extern struct chassis_sql *db;
+extern struct chassis_cache *cache;
 extern struct chassis_client *till; /* the service itself */
 
 #ifdef __cplusplus

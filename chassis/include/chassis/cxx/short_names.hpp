@@ -64,6 +64,10 @@ inline std::nullptr_t chassis_message_(std::nullptr_t)
     return nullptr;
 }
 
+template <typename F, typename E = std::remove_pointer_t<F>>
+constexpr bool chassis_is_list_ = std::is_pointer_v<F> && !std::is_same_v<E, char> &&
+                                  (!std::is_class_v<E> || std::is_same_v<E, ProtobufCBinaryData>);
+
 /* The item is copied, so it may point to const. */
 template <typename E>
 using chassis_item_ = std::conditional_t<std::is_pointer_v<E>, const std::remove_pointer_t<E> *, E>;
@@ -83,6 +87,8 @@ void chassis_append_to_(ProtobufCMessage *message, E *const &list, const chassis
 #define CHASSIS_SET(message, field, ...)                                                           \
     do {                                                                                           \
         auto *const chassis_of_ = &*(message);                                                     \
+        static_assert(!chassis_is_list_<decltype(chassis_of_->field)>,                             \
+                      "this field is a list: use CHASSIS_APPEND");                                 \
         chassis_of_->field = (__VA_ARGS__);                                                        \
         chassis_mark_set_(&chassis_of_->base, &chassis_of_->field, #field);                        \
     } while (0)

@@ -1,0 +1,173 @@
+/* Memory that ends before its handler does, and other slips that only the service can name. A part of
+ * slips.c. */
+#include "slips.h"
+
+#include <pthread.h>
+#include <stdio.h>
+
+enum { BEYOND_THE_BOUND = 30000 };
+
+/* ---- blocks ---- */
+
+SLIP(block_in_list)
+{
+    for (int i = 0; i < 10; i++) {
+        CHASSIS_BLOCK_ARENA();
+        CHASSIS_APPEND(res, rows, till_Row(.count = i));
+    }
+    return 0;
+}
+
+SLIP(block_in_request)
+{
+    till_Bill *bill = till_Bill();
+    for (int i = 0; i < 10; i++) {
+        CHASSIS_BLOCK_ARENA();
+        bill->sum = i == 2 ? till_Sum(.cents = i) : bill->sum;
+    }
+    MIRROR(bill);
+}
+
+SLIP(block_in_result)
+{
+    CHASSIS_BLOCK_ARENA();
+    return chassis_sql_get(db, CHASSIS_SQL("SELECT $1 AS id", req->text), NULL, res, err);
+}
+
+SLIP(blocks_within_blocks) /* no slip */
+{
+    int64_t cents = 0;
+    for (int i = 0; i < 9; i++) {
+        CHASSIS_BLOCK_ARENA();
+        till_Bill *bill = till_Bill(.sum = till_Sum(.cents = 50)), *seen;
+        for (int k = 0; k < 5; k++) {
+            CHASSIS_BLOCK_ARENA();
+            CHASSIS_TRY(
+                till_mirror_sync(till, till_Bill(.sum = bill->sum), NULL, NULL, &seen, err));
+        }
+        cents += bill->sum->cents;
+    }
+    res->sum = till_Sum(.unit = "EUR", .cents = cents);
+    return 0;
+}
+
+/* ---- beyond the bound ---- */
+
+SLIP(too_many_literals_in_request)
+{
+    till_Bill *bill = till_Bill(.n_rows = BEYOND_THE_BOUND);
+    bill->rows =
+        chassis_arena_alloc(chassis_call_answer_arena(call), bill->n_rows * sizeof(void *));
+    for (int i = 0; i < BEYOND_THE_BOUND; i++) {
+        bill->rows[i] = till_Row(.count = i);
+    }
+    MIRROR(bill);
+}
+
+SLIP(too_many_queries)
+{
+    static struct chassis_sql_query queries[2 * BEYOND_THE_BOUND];
+    for (int i = 0; i < 2 * BEYOND_THE_BOUND; i++) {
+        queries[i] = CHASSIS_SQL("SELECT $1, $2", i, i);
+    }
+    return chassis_sql_exec(db, queries[2 * BEYOND_THE_BOUND - 20], err);
+}
+
+__attribute__((noinline)) static till_Row *make_row(int count)
+{
+    return till_Row(.count = count);
+}
+
+SLIP(literals_of_helper_in_long_list)
+{
+    till_Bill *bill = till_Bill(), *seen;
+    for (int i = 1; i <= BEYOND_THE_BOUND; i++) {
+        CHASSIS_APPEND(bill, rows, make_row(i));
+    }
+    CHASSIS_TRY(till_mirror_sync(till, bill, NULL, NULL, &seen, err));
+    res->sum = till_Sum(.cents = seen->rows[BEYOND_THE_BOUND - 2]->count);
+    return 0;
+}
+
+/* ---- oneofs ---- */
+
+SLIP(number_over_text)
+{
+    CHASSIS_SET(res, coupon, "spring");
+    res->points = 1000000;
+    return 0;
+}
+
+SLIP(text_over_message)
+{
+    till_Bill *bill = till_Bill();
+    CHASSIS_SET(bill, amount, till_Sum());
+    bill->coupon = "a coupon for the spring";
+    MIRROR(bill);
+}
+
+SLIP(text_over_text) /* no slip */
+{
+    CHASSIS_SET(res, coupon, "spring");
+    res->coupon = req->text;
+    return 0;
+}
+
+/* ---- raw data ---- */
+
+__attribute__((noinline)) static void put_local_text(char **text)
+{
+    char local[4096];
+    snprintf(local, sizeof local, "%p", (void *)text);
+    *text = local;
+}
+
+SLIP(local_encoded)
+{
+    struct chassis_buf bytes = {0};
+    till_Bill *bill = till_Bill();
+    put_local_text(&bill->id);
+    chassis_encode(bill, &bytes);
+    chassis_buf_fini(&bytes);
+    return 0;
+}
+
+SLIP(local_in_cache)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_cache_set(cache, chassis_view_str("key"), chassis_view(text, 4), 1000, err);
+}
+
+SLIP(local_as_event_data)
+{
+    char *text;
+    put_local_text(&text);
+    const struct chassis_event event = {.data = chassis_view(text, 4)};
+    return chassis_publish(NULL, &event, NULL, NULL, NULL, err);
+}
+
+/* ---- routes ---- */
+
+int answer_with_slip(struct chassis_call *call, const struct chassis_http_request *request,
+                     struct chassis_error *err)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    const char *slip = request->rest;
+    if (strcmp(slip, "404") == 0) {
+        return 404;
+    }
+    if (strcmp(slip, "lock") == 0) {
+        pthread_mutex_lock(&lock);
+        CHASSIS_TRY(chassis_error_set(err, CHASSIS_NOT_FOUND, "the lock stays held"));
+        pthread_mutex_unlock(&lock);
+    }
+    char *text;
+    put_local_text(&text);
+    if (strcmp(slip, "bytes") == 0) {
+        chassis_http_answer(call, 200, NULL, chassis_view(text, 4));
+        return 0;
+    }
+    return strcmp(slip, "text") == 0 ? chassis_http_text(call, text)
+                                     : chassis_http_redirect(call, text);
+}
