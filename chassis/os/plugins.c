@@ -45,8 +45,8 @@ static const char *search_run_path(const char *name, char path[PATH_MAX])
     unsigned n = dlinfo(program, RTLD_DI_SERINFO, search) == 0 ? search->dls_cnt : 0;
     const Dl_serpath *directories = search->dls_serpath;
     for (unsigned i = 0; i < n && name != path; i++) {
-        snprintf(path, PATH_MAX, "%s/%s", directories[i].dls_name, name);
-        name = access(path, F_OK) == 0 ? path : name;
+        int len = snprintf(path, PATH_MAX, "%s/%s", directories[i].dls_name, name);
+        name = len < PATH_MAX && access(path, F_OK) == 0 ? path : name;
     }
     free(search);
 #endif
