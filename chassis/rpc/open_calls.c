@@ -57,13 +57,21 @@ size_t chassis_server_open_calls(struct chassis_server *server, struct chassis_o
     return search.n;
 }
 
+/* A route counts as a stream. This one is still in its handler, as behind a lock, and has sent nothing. */
+static bool is_stuck_route(const struct chassis_call *call)
+{
+    return call->method->method->request == NULL && call->deadline_ns != UINT64_MAX &&
+           atomic_load_explicit(&call->thread, memory_order_relaxed) != 0 &&
+           atomic_load_explicit(&call->messages_out, memory_order_relaxed) == 0;
+}
+
 /* Streams count as late only at shutdown (age 0). */
 static bool is_late(const struct chassis_call *call, uint64_t age_ns)
 {
     bool all = age_ns == 0;
     return !atomic_load(&call->ended) && call->method->access != CHASSIS_ACCESS_PEER &&
-           (all ||
-            (!call->named && !call->long_poll && call->method->method->kind == CHASSIS_UNARY));
+           (all || (!call->named && !call->long_poll &&
+                    (call->method->method->kind == CHASSIS_UNARY || is_stuck_route(call))));
 }
 
 struct late_calls {

@@ -141,7 +141,8 @@ def try_all(running, compiler, level):
             status, answer = ask(service, slip, content_type)
             check(status == 500 and text in answer["message"], f"{slip} by {content_type}: {answer}")
         wait_for(f"{slip} in the log", lambda: text in log_of(service))
-    for slip, text in ("404", "has returned 404"), *((how, "to a local") for how in ("bytes", "text", "moved")):
+    routes = {"404": "has returned 404", **dict.fromkeys(("bytes", "text", "moved"), "to a local variable")}
+    for slip, text in routes.items():
         status, _, body = processes.http(service.url(f"/slips/{slip}"))
         check(status == 500 and text in body.decode(), f"the route {slip}: {status} {body}")
     wait_for("the status in the log", lambda: "a positive number" in log_of(service))
@@ -188,7 +189,7 @@ def a_lock_that_try_has_left_held_is_named(running):
         second.sendall(b"GET /slips/lock HTTP/1.1\r\nhost: localhost\r\n\r\n")
         line = wait_for("a warning of the second", lambda: next(
             (line for line in log_of(service).splitlines() if "a call is not answered" in line), None), 90)
-    check("/slips" in line and "stack" in line, f"it names the route, and where that waits: {line}")
+    check("/slips" in line and "frames" in line, f"it names the route, and where that waits: {line}")
     service.kill()  # its worker never ends
 
 
