@@ -34,15 +34,16 @@ def the_guide(running):
     curl = commands["curl"].replace("18080", str(port))
     answer = re.search(r"\$ curl .*\n    (.*)", text)[1]
     wait_for(f"the answer {answer}", lambda: run(["sh", "-c", curl]).out.strip() == answer, 90)
-    check_project(running, text, commands["dctl"], env["PATH"])
+    check_project(running, commands["dctl"], env["PATH"])
 
 
-def check_project(running, text, bootstrap, path):
-    """With the guide's entry for Fuse, the bootstrap file has a fixed port and the entry port is free."""
+def check_project(running, bootstrap, path):
+    """With the manual's entry for Fuse, the bootstrap file has a fixed port and the entry port is free."""
     blueprint, entry, console, fuse = processes.free_ports(4)
     folder, env = Path(running.directory("project"), "shop"), {"PATH": path}
     dctl_ok(None, "new", "shop", f"--port={blueprint}", f"--entry-port={entry}", f"--console-port={console}",
             cwd=folder.parent)
+    text = Path(processes.SOURCE, "docs/reference/fuse.md").read_text(encoding="utf-8")
     printed = re.search(r"```yaml\n(  - name: fuse.*?)```", text, re.S)[1]
     printed = printed.replace("=8080", f"={entry}").replace("=18000", f"={fuse}")
     file = folder / "draft.yaml"
