@@ -153,8 +153,8 @@ struct chassis_call {
     struct {
         atomic_size_t seen; /* what the answer arena had used when its last user asked for it */
         size_t used;        /* that, at the last send */
-        unsigned times; /* that it had grown by a send */
-    } growth;           /* only the handler's thread touches the last two */
+        unsigned times;     /* that it had grown by a send */
+    } growth;               /* only the handler's thread touches the last two */
 
     struct chassis_trace trace;
     atomic_bool has_trace; /* for threads that find the call in the list of open ones */

@@ -14,6 +14,7 @@ from pathlib import Path
 import lib  # noqa: F401
 from e2e import (VALUE, Client, Failed, check, client, dctl, grpc, heavy, kv_pb, main, processes, refused,
                  sd_pb, status_of, text_of, wait_for)
+from guarded import OUTSIDE
 from processes import pause
 from registered import Registered, Session, bearer, finalize, initialize
 
@@ -269,14 +270,15 @@ def the_originals_chassis_keeps_its_first_token(running):
     dctl(node.address, "access", "enable")
     check(life_in_days("FUSE") == 1, "and so does every token under access rules")
 
-    def list_as(token):
+    def read_as(token):
         with client(node.address) as c:
             try:
-                c.unary(f"{c.SD}/Query", sd_pb.QueryRequest(), sd_pb.QueryResponse, metadata=bearer(token))
+                c.unary(f"{c.KV}/Get", kv_pb.GetRequest(key="key", value={"type_url": VALUE}),
+                        kv_pb.GetResponse, metadata=(*bearer(token), OUTSIDE))
             except grpc.RpcError as error:
                 return error.details()
         return "answered"
-    said = [list_as(token) for token in tokens]
+    said = [read_as(token) for token in tokens]
     check(["legacy nonce" in text for text in said] == [True, False, False], f"the first has ended: {said}")
 
 

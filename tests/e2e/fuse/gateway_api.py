@@ -15,6 +15,7 @@ import lib  # noqa: F401
 from door import Door, use_one_processor
 from e2e import check, dctl, dctl_ok, main, run, wait_for
 from probed import register
+from processes import http
 from proxy import ENVOY, both_proxies, differs
 from routing import xds_bootstrap
 
@@ -384,6 +385,14 @@ def a_quarantined_route_stays_closed(running):
     os.chmod(program, 0o755)
     door = Door(running, f"--fuse.haproxy.program={program}")
     door.old_worker_accepts = lambda: False  # HAProxy is never in sync while it lacks a route
+
+    def write(text):  # nor would dctl confirm a guard
+        for route in json.loads(text):
+            body = json.dumps({"route": route, "more_follow": route["name"] != "ready"}).encode()
+            said = http(door.fuse.url("/core.control_plane.networking.v1.NetworkingService/AddRoute"),
+                        body, {"content-type": "application/json"})[2]
+            check(json.loads(said).get("code") == "OK", f"{route['name']} is stored: {said}")
+    door.write = write
     door.add({"name": "pages"},
              {"name": "admin", "match": {"path_prefix": "/admin"}, "external_auth": {"service": "guard"},
               "request_headers": {"set": {"x-refused": "1"}}})

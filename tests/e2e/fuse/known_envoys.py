@@ -2,6 +2,7 @@
 """Fuse remembers each Envoy that has been connected, and confirms no guard without it."""
 import contextlib
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -56,18 +57,20 @@ def no_guard_is_confirmed_without_a_disconnected_envoy(running):
     envoy = platform.connect(first)
     await_list("it is connected", first, "in sync")
     check(platform.guard("192.0.2.0/24").code == 0, "a guard is confirmed")
-    directly = ("routes", "add", "office", "--path=/office", "--service=web", "--allow=192.0.2.0/28")
-    check("only this Fuse has confirmed" in dctl_ok(first.address, *directly).err, "one Fuse speaks for itself")
+    directly = ("routes", "add", "desk", "--path=/desk", "--service=web", "--allow=192.0.2.0/28")
+    check("only this Fuse has confirmed" in dctl_ok(first.address, *directly).err, "so it is by one Fuse")
     done = dctl(first.address, "proxies", "remove", "edge")
     check(done.code != 0 and "is connected" in done.err, "it cannot be removed")
     done = platform.dctl("routes", "add", "slow", "--path=/slow", "--service=web", "--request-timeout=5s")
     check("Envoy also ends a stream" in done.err, f"a timeout gets a warning: {done.err}")
     envoy.stream.cancel()
     await_list("the other Fuse misses it too", second, "disconnected")
-    done = platform.guard("192.0.2.0/25")
+    with ThreadPoolExecutor() as pool:  # each waits for 20 s
+        of_one = pool.submit(dctl, first.address, *directly)
+        done = platform.guard("192.0.2.0/25")
     check(done.code == 1 and done.err.count("dctl proxies remove edge") == 1
           and "--without-fuse edge" in done.err, done.err)
-    done = dctl(first.address, *directly)
+    done = of_one.result()
     check(done.code == 1 and "--without-fuse edge" in done.err, f"nor does one Fuse confirm it: {done.err}")
     check(platform.guard("192.0.2.0/26", "--without-fuse=edge").code == 0, "the option lets a guard through")
     check("warning: Envoy edge" in platform.dctl("routes", "delete", "slow").err, "a deletion gets a warning")

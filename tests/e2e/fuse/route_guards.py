@@ -70,7 +70,8 @@ def a_way_around_a_guard_is_named_and_a_long_query_is_none(running):
         return dctl(door.fuse.address, "routes", *words, "--timeout", "60s",
                     stdin=json.dumps({"targets": [door.web.target], **route}))
     warning = "the rate_limit of route 'writes' can be avoided: with another method"
-    check(routes("add", "-f", "-", name="writes", match={"methods": ["POST"]}, rate_limit=limit).err == ""
+    check("warning" not in routes("add", "-f", "-", name="writes", match={"methods": ["POST"]},
+                                  rate_limit=limit).err
           and warning in routes("add", "-f", "-", name="open").err, "adding the open route warns")
     check(all(f"warning {warning}" in routes("explain", method, "/x").out for method in ("GET", "POST")),
           "explain warns at both routes")

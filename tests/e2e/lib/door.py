@@ -90,10 +90,13 @@ class Door:
         text = json.dumps([{**({} if {"redirect",
                                       "respond"} & set(route) else {"targets": [self.web.target]}),
                             **route, **each(route)} for route in routes] + [ready])
+        self.write(text)
+        wait_for("the routes in the proxy", self.has_all, 90)
+
+    def write(self, text):
         done = dctl(self.fuse.address, "routes", "add", "--timeout", "60s", "-f", "-", stdin=text)
         if done.code != 0:
             raise Failed(done.err)
-        wait_for("the routes in the proxy", self.has_all, 90)
 
     def has_all(self):
         try:

@@ -46,10 +46,11 @@ static void give_status(const char *name, const char *quarantines)
 
 static void add_sends_what_the_options_say(void **state)
 {
+    fake_script(fuse, "ListProxies", .reply = "{}");
     RUN_OK("routes", "add", "api", "--host", "shop.example.com", "--prefix", "/api/", "--service",
            "shop=90", "--service", "shop-next=10", "--method", "GET", "-H", "x-user: me",
            "--priority=-5", "--request-timeout", "1500ms", "--expect", "0", "--group", "edge");
-    assert_string_equal(ran.err, "");
+    assert_contains(ran.err, "only this Fuse has confirmed the guard");
     assert_string_equal(ran.out, "api  version 1\n");
     assert_string_equal(fake_last(fuse, "AddRoute", "expectedVersion"), "0");
     RUN_OK("routes", "get", "api", "-o", "json");
@@ -224,6 +225,7 @@ static void versions_are_listed_compared_and_brought_back(void **state)
                 .reply = "{'fromVersion':3,'toVersion':4,'changes':[{'field':'targets[0].weight',"
                          "'from':'90','to':'80'},{'field':'timeout','from':'\\'2s\\''}]}");
     fake_script(fuse, "Rollback", .when = "'toVersion':'3'", .reply = "{'version':103}");
+    fake_script(fuse, "GetRoute", .when = "'a'", .reply = "{'route':{'name':'a'},'version':103}");
     RUN("routes", "history", "a");
     assert_contains(ran.out, "12       rolled_back  ");
     assert_contains(ran.out, "tester  7");

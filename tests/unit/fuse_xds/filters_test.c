@@ -257,7 +257,7 @@ static void a_client_cannot_set_the_headers_of_the_server(void **state)
                    TO_WEB ",'externalAuth':{'service':'guard','requestHeaders':['cookie'],"
                           "'responseHeaders':['X-User','authorization','cookie','role']}"),
                "'requestMutations':[{'removeOnMatch':{'keyMatcher':{'safeRegex':{'regex':"
-               "'x[-_]user'}}}},{'remove':'role'}]");
+               "'x[!-.^-`|-~]user'}}}},{'remove':'role'}]");
     assert_lacks(
         put("default", TO_WEB ",'externalAuth':{'service':'guard','responseHeaders':['*']}"),
         "header_mutation");

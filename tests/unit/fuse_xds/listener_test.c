@@ -69,7 +69,7 @@ static void trusted_proxies_have_a_chain_that_keeps_their_headers(void **state)
     assert_non_null(chain);
     assert_has(chain, "'sourcePrefixRanges':[{'addressPrefix':'10.0.0.0','prefixLen':8}]");
     assert_has(chain, "'xffNumTrustedHops':2");
-    assert_has(chain, "'regex':'script[-_]name'");
+    assert_has(chain, "'regex':'script[!-.^-`|-~]name'");
     assert_null(strstr(chain, "forwarded|x-real-ip"));
     assert_has(chain, "[{'name':'plain','sdsConfig':" SOURCE "},{'name':'front',");
     assert_has(chain, "'requireClientCertificate':true");
