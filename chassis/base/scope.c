@@ -1,9 +1,10 @@
 #include "base/scope.h"
 
 #include <errno.h>
+#include <linux/futex.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/param.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/arena_checks.h"
@@ -192,8 +193,9 @@ static bool is_in_ended_block(const struct scope_rooms *rooms, const void *point
 
 /* ---- the search ---- */
 
-/* The pages that were found lately save most system calls. */
-static bool is_mapped(const void *pointer)
+/* A futex call that wakes nobody lets the kernel read the page. The pages that were found lately save
+ * most of those calls. */
+static bool is_readable(const void *pointer)
 {
     enum { PAGES = 16, PAGE_BYTES_MIN = 4096 };
     static _Thread_local uintptr_t found[PAGES];
@@ -202,8 +204,9 @@ static bool is_mapped(const void *pointer)
         return page != 0;
     }
     int before = errno;
-    void *begin = (void *)((uintptr_t)pointer & ~((uintptr_t)getpagesize() - 1));
-    bool is_there = msync(begin, 1, MS_ASYNC) == 0 || errno != ENOMEM;
+    uintptr_t word = (uintptr_t)pointer / sizeof(uint32_t) * sizeof(uint32_t);
+    bool is_there = syscall(SYS_futex, word, FUTEX_CMP_REQUEUE_PRIVATE, 0, NULL, &before, 0) >= 0 ||
+                    errno != EFAULT;
     errno = before;
     found[page % PAGES] = is_there ? page : 0;
     return is_there;
@@ -225,7 +228,7 @@ const char *scope_explain_end(const void *pointer, struct dead_stack stack)
     }
     bool has_set_oneof =
         scope_current != NULL && (scope_current->watches & SCOPE_WATCHES_ONEOFS) != 0;
-    return has_set_oneof && !is_mapped(pointer)
+    return has_set_oneof && !is_readable(pointer)
                ? "points to no memory: set each field of a oneof by CHASSIS_SET"
                : NULL;
 }

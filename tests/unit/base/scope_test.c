@@ -1,6 +1,8 @@
 /* Pointers to memory that has ended are told from good ones. */
 #include "test.h"
 
+#include <sys/mman.h>
+
 #include "base/arena_checks.h"
 #include "base/scope.h"
 
@@ -71,7 +73,9 @@ static void a_number_is_no_pointer(void **state)
     scope_begin(&scope, true);
     scope_watch(SCOPE_WATCHES_ONEOFS);
     assert_false(is_dead(lasting) || is_dead(&scope) || is_dead(test_alloc(1)));
-    assert_true(is_dead((void *)5) && is_dead((void *)5000));
+    void *reserved = mmap(NULL, 1, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    assert_true(is_dead((void *)5) && is_dead((void *)5000) && is_dead(reserved));
+    munmap(reserved, 1);
     scope_end(&scope);
 }
 
