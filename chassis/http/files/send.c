@@ -222,11 +222,11 @@ static int send_file(struct sending *s, const char *name)
     return rc;
 }
 
-int chassis_http_send_file(struct chassis_call *call, const char *directory, const char *name)
+void chassis_http_send_file(struct chassis_call *call, const char *directory, const char *name)
 {
     if (!http_route_may_answer(call, 200)) {
         chassis_call_finish(call); /* reports the mistake */
-        return 0;
+        return;
     }
     const struct chassis_folder folder = {.directory =
                                               http_locate_directory(directory, &call->arena)};
@@ -235,7 +235,6 @@ int chassis_http_send_file(struct chassis_call *call, const char *directory, con
     if (rc != 0) {
         fail_call(&s, rc);
     }
-    return 0;
 }
 
 /* ---- folders ---- */

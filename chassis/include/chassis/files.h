@@ -38,8 +38,8 @@ void chassis_with_folder(struct chassis *c, const struct chassis_folder *folder)
 
 /* Answers the call of an HTTP route with the file `name` below `directory`, or with 404, and ends it.
  * `name` may come from the client, and may have slashes. If the handler has set content-type,
- * cache-control or etag, that header is used. Returns 0, for a function to return. */
-int chassis_http_send_file(struct chassis_call *call, const char *directory, const char *name);
+ * cache-control or etag, that header is used. */
+void chassis_http_send_file(struct chassis_call *call, const char *directory, const char *name);
 
 /* Makes a browser save the answer as `name` instead of showing it (Content-Disposition, RFC 6266).
  * Call it once, before the answer of a route or a REST method. `name` may be any text of a user: what
