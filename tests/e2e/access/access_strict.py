@@ -6,7 +6,7 @@ import lib  # noqa: F401
 import drasi
 from certified import CertifiedPlatform, Deployed, insertion, push_source, query_of, reaction_to
 from consumers import Webhook
-from e2e import check, client, dctl, kv_pb, main, processes, stored, wait_for
+from e2e import check, client, dctl, kv_pb, main, processes, sd_pb, stored, wait_for
 from findings import findings
 from guarded import GROUPS, KV, SD, Caller, Platform
 from registered import Registered
@@ -228,6 +228,20 @@ def a_service_gains_nothing_by_the_tokens_of_its_callers(running):
     check(billing.pid not in listed and "billing" not in listed, "the service itself ends it")
 
 
+def a_service_that_has_its_right_by_a_token_ends_its_registration(running):
+    p = Platform(running)
+    p.enable()
+    service = p.caller("unit", "REGISTER_SERVICES unit")
+    identity = sd_pb.InitializeResponse.FromString(
+        service.call(p.blueprint, f"{SD}/Initialize", {"name": "unit", "nonce": "n" * 16})[1]
+    ).process_identity
+    report = {"pid": identity.pid, "token": identity.token.jwt, "runningState": 3, "healthState": 1}
+    check(service.call(p.blueprint, f"{SD}/Report", report)[0] == "OK", "it reports")
+    done = running.add(Caller(identity.token.jwt)).call(p.blueprint, f"{SD}/Finalize", {"pid": identity.pid})
+    check(done[0] == "OK", f"the token of its process is enough: {done}")
+
+
 main(only_rules_that_are_switched_on_become_strict, drasi_demands_a_right_on_its_own_data,
      a_device_stays_in_the_streams_that_name_devices, only_who_may_change_a_webhook_sees_its_path,
-     drasi_uses_a_webhook_whose_path_it_may_not_see, a_service_gains_nothing_by_the_tokens_of_its_callers)
+     drasi_uses_a_webhook_whose_path_it_may_not_see, a_service_gains_nothing_by_the_tokens_of_its_callers,
+     a_service_that_has_its_right_by_a_token_ends_its_registration)
