@@ -3,6 +3,7 @@
  * The route names the server. The filter's own one is a cluster that Envoy does not have, so an Envoy
  * that ignores the route's choice refuses the request. */
 #include "base/array.h"
+#include "base/view.h"
 #include "envoy/extensions/filters/http/ext_authz/v3/ext_authz.pb-c.h"
 #include "envoy/extensions/filters/http/header_mutation/v3/header_mutation.pb-c.h"
 #include "fuse/xds/resources/filters.h"
@@ -55,11 +56,18 @@ static CORE(RetryPolicy) *
 static MATCHER(ListStringMatcher) * list_withheld_headers(struct chassis_arena *arena)
 {
     MATCHER(ListStringMatcher) *list = MATCHER_NEW(arena, list_string_matcher);
-    list->n_patterns = FUSE_WITHHELD_HEADERS;
     list->patterns = chassis_arena_alloc(arena, FUSE_WITHHELD_HEADERS * sizeof(void *));
-    for (unsigned i = 0; i < FUSE_WITHHELD_HEADERS; i++) {
-        list->patterns[i] = fuse_filters_match_regex(
-            fuse_filters_spell_header(fuse_withheld_headers[i], arena), arena);
+    for (unsigned i = 0; i < FUSE_WITHHELD_HEADERS;) { /* each expression runs on each header */
+        struct chassis_buf regex = {0};
+        size_t steps = 0;
+        do {
+            chassis_buf_append_str(&regex, steps != 0 ? "|" : "");
+            fuse_forwarding_append_spellings(fuse_withheld_headers[i], &regex);
+            steps += fuse_filters_count_steps(fuse_withheld_headers[i++]) + 1;
+        } while (i < FUSE_WITHHELD_HEADERS &&
+                 steps + fuse_filters_count_steps(fuse_withheld_headers[i]) <= FUSE_STEPS_MAX);
+        list->patterns[list->n_patterns++] =
+            fuse_filters_match_regex((const char *)chassis_arena_take(arena, &regex).data, arena);
     }
     return list;
 }

@@ -287,26 +287,31 @@ MATCHER(StringMatcher) * fuse_filters_match_regex(const char *regex, struct chas
     return matcher;
 }
 
-const char *fuse_filters_spell_header(const char *name, struct chassis_arena *arena)
+static const char *spell_header(const char *name, struct chassis_arena *arena)
 {
     struct chassis_buf regex = {0};
     fuse_forwarding_append_spellings(name, &regex);
     return (const char *)chassis_arena_take(arena, &regex).data;
 }
 
-/* Envoy limits the size of an expression. */
+size_t fuse_filters_count_steps(const char *name)
+{
+    enum { STEPS_OF_SIGN = 3 };
+    size_t steps = 0;
+    for (; *name != '\0'; name++) {
+        steps += strchr("-_.", *name) != NULL ? STEPS_OF_SIGN : 1;
+    }
+    return steps;
+}
+
 MUTATION *fuse_filters_remove_spellings(const char *name, struct chassis_arena *arena)
 {
-    enum { STEPS_MAX = 90, STEPS_OF_SIGN = 3 };
-    size_t steps = 0;
-    for (const char *at = name; *at != '\0'; at++) {
-        steps += strchr("-_.", *at) != NULL ? STEPS_OF_SIGN : 1;
-    }
-    if (steps == strlen(name) || steps > STEPS_MAX) {
+    size_t steps = fuse_filters_count_steps(name);
+    if (steps == strlen(name) || steps > FUSE_STEPS_MAX) {
         MUTATION *removal = MUTATION_NEW(arena);
         removal->action_case = MUTATION_ACTION(REMOVE);
         removal->remove = fuse_message_text(name);
         return removal;
     }
-    return fuse_filters_remove_matching(fuse_filters_spell_header(name, arena), arena);
+    return fuse_filters_remove_matching(spell_header(name, arena), arena);
 }

@@ -20,8 +20,10 @@
 
 /* filters.c */
 MATCHER(StringMatcher) * fuse_filters_match_regex(const char *regex, struct chassis_arena *arena);
-/* A regular expression for the spellings of a header's name (forwarding.h). */
-const char *fuse_filters_spell_header(const char *name, struct chassis_arena *arena);
+/* The size in RE2 of the expression for a header's spellings (forwarding.h). Envoy refuses more than 100,
+ * of which each expression takes a few by itself. */
+size_t fuse_filters_count_steps(const char *name);
+enum { FUSE_STEPS_MAX = 90 };
 /* Removes the headers whose whole name matches. */
 MUTATION *fuse_filters_remove_matching(const char *regex, struct chassis_arena *arena);
 /* Removes a header, in all its spellings (forwarding.h). */
