@@ -9,7 +9,7 @@ set(DRAFT_NOT_QUICK
     "(unit|fuzz)/device.*" integration/catalyst-engines unit/dctl_completion
     "compat/(page_tokens|machine_archive|sites|trust)" unit/metrics integration/runtime_service_manager
     # They compute for long, or build a project.
-    "compat/(programs|shop)" "integration/(rpc_drain|.*-bundled|fuse-haproxy-agree)"
+    "compat/(programs|shop)" "integration/(rpc_drain|.*-on-lines|fuse-haproxy-agree)"
     "unit/(bank_test|depot_test|serving_service_test)")
 
 add_custom_target(quick_tests)

@@ -94,13 +94,25 @@ const struct chassis_auth_tls *chassis_auth_identity_ref(struct chassis_auth_ide
     return &content->tls;
 }
 
+static struct content *content_of(const struct chassis_auth_tls *tls)
+{
+    return chassis_container_of((struct chassis_auth_tls *)(uintptr_t)tls, struct content, tls);
+}
+
+const struct chassis_auth_tls *chassis_auth_tls_ref(const struct chassis_auth_tls *tls)
+{
+    pthread_mutex_lock(&env.lock);
+    content_of(tls)->refs++;
+    pthread_mutex_unlock(&env.lock);
+    return tls;
+}
+
 void chassis_auth_identity_unref(const struct chassis_auth_tls *tls)
 {
     if (tls == NULL) {
         return;
     }
-    struct content *content =
-        chassis_container_of((struct chassis_auth_tls *)(uintptr_t)tls, struct content, tls);
+    struct content *content = content_of(tls);
     pthread_mutex_lock(&env.lock);
     bool last = --content->refs == 0;
     pthread_mutex_unlock(&env.lock);

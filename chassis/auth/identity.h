@@ -52,6 +52,8 @@ void chassis_auth_identity_close(struct chassis_auth_identity *identity); /* NUL
 
 /* The current content. It stays valid until unref, even if the identity is closed. */
 const struct chassis_auth_tls *chassis_auth_identity_ref(struct chassis_auth_identity *identity);
+const struct chassis_auth_tls *
+chassis_auth_tls_ref(const struct chassis_auth_tls *tls);             /* one more */
 void chassis_auth_identity_unref(const struct chassis_auth_tls *tls); /* NULL is fine */
 
 struct chassis_auth_watch {

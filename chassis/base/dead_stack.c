@@ -57,3 +57,10 @@ const char *dead_stack_get_cause(void)
 {
     return scope_current != NULL && scope_current->watches != 0 ? scope_current->cause : NULL;
 }
+
+struct dead_stack dead_stack_swap(struct dead_stack stack)
+{
+    struct dead_stack before = whole;
+    whole = stack;
+    return before;
+}

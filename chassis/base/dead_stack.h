@@ -30,6 +30,10 @@ __attribute__((cold)) bool dead_stack_search(uintptr_t live, const void *pointer
 /* After a finding: a text that begins with "points", or NULL if the pointer was to the stack. */
 const char *dead_stack_get_cause(void);
 
+/* Names the whole stack that this thread runs on from now on, as of a fiber. Returns what the caller puts
+ * back in the same way. */
+struct dead_stack dead_stack_swap(struct dead_stack stack);
+
 static inline bool dead_stack_has(struct dead_stack dead, const void *pointer)
 {
     return __builtin_expect((uintptr_t)pointer - dead.low < dead.size, 0) &&

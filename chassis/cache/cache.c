@@ -15,6 +15,7 @@
 #include "cache/lru.h"
 #include "cache/plugin.h"
 #include "cache/redis.h"
+#include "os/fibers.h"
 #include "os/os.h"
 #include "proto/check.h"
 #include "rpc/blocking.h"
@@ -124,6 +125,7 @@ static bool take_lease(const struct get *g, struct load *l)
 static int run_load(const struct get *g, struct load *l, bool ask_redis)
 {
     struct chassis_cache *cache = g->cache;
+    os_fiber_pin(); /* another fiber could wait for this load */
     bool missing = !ask_redis || take_lease(g, l);
     chassis_counter_add(missing ? cache->misses : cache->hits, 1);
     int rc = missing ? g->load(g->data, &l->value, &l->error) : 0;

@@ -18,13 +18,19 @@
 #include "os/queue.h"
 #include "os/short_tasks.h"
 
-enum { SIGNALS_MAX = 8 };
+enum { SIGNALS_MAX = 8, LOOP_STANDBYS_MAX = 7 };
 
 struct watched_signal {
     uv_signal_t handle;
     chassis_loop_signal_cb cb;
     void *data;
     bool used;
+};
+
+struct loop_standby {
+    struct chassis_loop *loop; /* NULL = the place is free */
+    pthread_t thread;
+    bool has_ended; /* it is to be joined */
 };
 
 /* Guarded by run_lock, except for the fields that `mutex` guards. */
@@ -53,9 +59,15 @@ struct chassis_loop {
     bool serving;                 /* of the loop's thread: it runs short tasks */
     struct chassis_short_tasks short_tasks;
 
+    struct loop_standby standbys[LOOP_STANDBYS_MAX];
+    unsigned n_ready; /* of the loop's thread and its standbys: those that run no handler */
+    unsigned lead;    /* of waiting handlers over short ones, lately */
+    int timer_fd;     /* -1 until the first standby; from then on the loop is shared */
+
     /* Held by the thread that runs the loop. The loop's own thread releases it only to wait. */
     pthread_mutex_t run_lock;
-    uint64_t until_ms; /* how long the thread waits at most, in libuv's time */
+    uint64_t
+        until_ms; /* how long the thread waits at most, or when `timer_fd` rings; libuv's time */
 
     pthread_mutex_t mutex; /* guards the three below */
     struct chassis_queue inbox;
@@ -64,6 +76,11 @@ struct chassis_loop {
     bool stopping;
 };
 
+static inline bool loop_is_shared(const struct chassis_loop *loop)
+{
+    return loop->timer_fd >= 0;
+}
+
 /* timers.c */
 void loop_timer_arm(struct chassis_loop *loop, struct chassis_timer *timer, uint64_t delay_ns);
 void loop_timer_cancel(struct chassis_loop *loop, struct chassis_timer *timer);
@@ -71,10 +88,41 @@ void loop_timers_run(struct chassis_loop *loop);
 
 /* socket.c */
 void loop_socket_report(struct chassis_loop *loop, const struct epoll_event *event);
+void loop_sockets_share(struct chassis_loop *loop);
+/* After an iteration: has the events that may still hold reported once more. */
+void loop_sockets_report_again(struct chassis_loop *loop, const struct epoll_event *events, int n);
+
+/* life.c */
+void loop_close_handles(struct chassis_loop *loop); /* and libuv's loop */
 
 /* loop.c */
+extern const struct chassis_executor_ops loop_ops;
+void *loop_main(void *data);
+bool loop_backup_step(void *data, uint64_t until_ns);
+void loop_ask_to_stop(struct chassis_loop *loop);
 void loop_wake(struct chassis_loop *loop);
 void loop_run_deferred(struct chassis_loop *loop);
+bool loop_may_go_on(struct chassis_loop *loop);
+/* Take and release run_lock. */
+void loop_enter(struct chassis_loop *loop);
+void loop_leave(struct chassis_loop *loop);
+/* The same around handlers. */
+void loop_step_out(struct chassis_loop *loop);
+void loop_step_in(struct chassis_loop *loop);
+/* One iteration, which keeps handlers in `tasks` (may be NULL). Without `polls` it may only run the
+ * inbox. False if it has waited for `most_ms` (-1 = no limit) in vain. */
+bool loop_turn(struct chassis_loop *loop, struct chassis_short_tasks *tasks, bool polls,
+               int most_ms);
+
+/* standby.c */
+/* Makes `timer_fd` ring in `ms` (-1 = never), which is at `until_ms`, unless it rings before. */
+void loop_set_timer_fd(struct chassis_loop *loop, int ms, uint64_t until_ms);
+/* After an iteration: runs or posts the one task that it has kept. True if it has run. */
+bool loop_run_waiting_task(struct chassis_loop *loop, struct chassis_short_tasks *tasks);
+void loop_standbys_join(struct chassis_loop *loop); /* without run_lock */
+
+/* signals.c */
+void loop_mask_signals(const struct chassis_loop *loop, int how);
 
 /* child.c */
 void loop_children_abandon(struct chassis_loop *loop);

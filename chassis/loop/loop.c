@@ -1,23 +1,18 @@
 /* The loop thread and its executor. The inbox is a list under a mutex that is swapped out whole, as
  * in h2o's lib/common/multithread.c; the thread is woken only if it waits and the inbox was empty. */
-#include <errno.h>
 #include <poll.h>
-#include <sched.h>
-#include <stdio.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "base/fault.h"
-#include "base/threads.h"
 #include "loop/internal.h"
 #include "os/current.h"
+#include "os/fibers.h"
 #include "os/os.h"
 #include "os/future.h"
 #include "os/park.h"
 
 enum {
-    LOOP_STACK_BYTES = 1024 * 1024,
     DEFER_ROUNDS = 4,
     EVENTS_MAX = 64,  /* of one wait */
     SLOW_TASK_MS = 2, /* a caller-runs task that takes longer gains nothing by a saved wake-up */
@@ -27,6 +22,7 @@ enum {
 };
 
 static _Thread_local struct chassis_loop *current_loop;
+static _Thread_local struct chassis_loop *left_loop; /* for handlers; the thread returns to it */
 
 static struct chassis_loop *of(struct chassis_executor *ex)
 {
@@ -53,12 +49,23 @@ static void wake_end(struct chassis_loop *loop)
     atomic_fetch_sub(&loop->wakers, 1);
 }
 
+void loop_ask_to_stop(struct chassis_loop *loop)
+{
+    CHASSIS_ASSERT(current_loop != loop);
+    pthread_mutex_lock(&loop->mutex);
+    loop->stopping = true;
+    wake_begin(loop);
+    pthread_mutex_unlock(&loop->mutex);
+    wake_end(loop);
+}
+
 static void loop_post(struct chassis_executor *ex, struct chassis_task *task)
 {
     struct chassis_loop *loop = of(ex);
+    bool returns_now = left_loop == loop && chassis_kept_task_is_ending();
     pthread_mutex_lock(&loop->mutex);
     CHASSIS_ASSERT(!task->queued);
-    bool wakes = loop->inbox.head == NULL && loop->waiting != 0;
+    bool wakes = loop->inbox.head == NULL && loop->waiting != 0 && !returns_now;
     chassis_queue_push(&loop->inbox, task);
     if (wakes) {
         wake_begin(loop);
@@ -174,65 +181,150 @@ static int wait_without_set(struct chassis_loop *loop, struct epoll_event *ret_e
     return 1;
 }
 
-/* Waits outside of uv_run, so that other threads can run the loop meanwhile. `most_ms`: -1 = no
- * limit. */
-static void iterate(struct chassis_loop *loop, int most_ms)
+/* epoll_wait, while the thread also works for its fibers. That work is no part of the loop. */
+static int wait_with_fibers(struct chassis_loop *loop, int epoll_fd, struct epoll_event *events,
+                            int ms)
 {
-    struct epoll_event events[EVENTS_MAX];
-    int epoll_fd = loop->epoll_fd, ms = idle_ms(loop, &loop->until_ms);
-    bool due = ms == 0, waits = !due && wait_begin(loop);
-    ms = !waits ? 0 : most_ms >= 0 && (ms < 0 || ms > most_ms) ? most_ms : ms;
-    pthread_mutex_unlock(&loop->run_lock);
-    int n = epoll_fd >= 0 ? epoll_wait(epoll_fd, events, EVENTS_MAX, ms)
-                          : wait_without_set(loop, events, ms);
-    if (waits) {
-        wait_end(loop);
-    }
-    bool own_thread = most_ms < 0;
-    if (own_thread && loop->serving && os_count_waking(OS_PARK_FOR_ANSWER) != 0 &&
-        !inbox_empty(loop)) {
-        os_linger(); /* more answers are about to be posted, and one write takes them all */
-    }
+    current_loop = NULL;
+    bool is_ready = os_fibers_poll(epoll_fd, ms);
+    current_loop = loop;
+    return is_ready ? epoll_wait(epoll_fd, events, EVENTS_MAX, 0) : 0;
+}
+
+static void set_timer_fd(struct chassis_loop *loop)
+{
+    uint64_t until_ms;
+    int ms = idle_ms(loop, &until_ms);
+    loop_set_timer_fd(loop, ms, until_ms);
+}
+
+void loop_enter(struct chassis_loop *loop)
+{
     pthread_mutex_lock(&loop->run_lock);
-    due = due || (waits && n <= 0);
+    current_loop = loop;
+}
+
+void loop_leave(struct chassis_loop *loop)
+{
+    if (loop_is_shared(loop)) {
+        set_timer_fd(loop);
+    } else {
+        loop->until_ms = 0; /* nobody waits, so no timer needs a wake-up */
+    }
+    current_loop = NULL;
+    pthread_mutex_unlock(&loop->run_lock);
+}
+
+void loop_step_out(struct chassis_loop *loop)
+{
+    CHASSIS_ASSERT(loop->n_ready != 0);
+    chassis_os_caller_runs_allow(false); /* a handler may wait for what it dispatches */
+    loop->n_ready--;
+    left_loop = loop;
+    loop_leave(loop);
+}
+
+void loop_step_in(struct chassis_loop *loop)
+{
+    left_loop = NULL;
+    loop_enter(loop);
+    loop->n_ready++;
+}
+
+/* Returns how long the thread may wait; -1 = for ever. */
+static int plan_wait(struct chassis_loop *loop, int most_ms, bool *ret_due)
+{
+    uint64_t until_ms;
+    int ms = idle_ms(loop, &until_ms);
+    *ret_due = ms == 0;
+    if (!loop_is_shared(loop)) {
+        loop->until_ms = until_ms;
+        return most_ms >= 0 && (ms < 0 || ms > most_ms) ? most_ms : ms;
+    }
+    if (ms > 0) {
+        loop_set_timer_fd(loop, ms, until_ms);
+    }
+    return most_ms;
+}
+
+/* Returns whether libuv has work. */
+static bool report_events(struct chassis_loop *loop, const struct epoll_event *events, int n)
+{
+    bool due = false;
     for (int i = 0; i < n; i++) {
-        if (events[i].data.fd == uv_backend_fd(&loop->uv)) {
+        if (events[i].data.fd == loop->timer_fd) {
+            loop->until_ms = UINT64_MAX;
+            due = true;
+        } else if (events[i].data.fd == uv_backend_fd(&loop->uv)) {
             due = true;
         } else {
             loop_socket_report(loop, &events[i]);
         }
     }
+    return due;
+}
+
+/* Waits outside of uv_run, so that other threads can run the loop meanwhile. `most_ms`: -1 = no
+ * limit. False if that time has passed, and nothing has happened. */
+static bool iterate(struct chassis_loop *loop, int most_ms, bool may_linger)
+{
+    struct epoll_event events[EVENTS_MAX];
+    bool due;
+    int epoll_fd = loop->epoll_fd, ms = plan_wait(loop, most_ms, &due);
+    bool waits = !due && wait_begin(loop);
+    pthread_mutex_unlock(&loop->run_lock);
+    if (waits && may_linger) {
+        os_end_lingering_if_last();
+    }
+    ms = waits ? ms : 0;
+    int n = epoll_fd < 0        ? wait_without_set(loop, events, ms)
+            : os_fibers_exist() ? wait_with_fibers(loop, epoll_fd, events, ms)
+                                : epoll_wait(epoll_fd, events, EVENTS_MAX, ms);
+    if (waits) {
+        wait_end(loop);
+    }
+    if (may_linger && os_count_waking(OS_PARK_FOR_ANSWER) != 0 && !inbox_empty(loop)) {
+        os_linger(); /* more answers are about to be posted, and one write takes them all */
+    }
+    pthread_mutex_lock(&loop->run_lock);
+    bool is_idle = waits && n <= 0 && !os_fibers_are_ready();
+    due = report_events(loop, events, n) || due || is_idle;
     run_inbox(loop);
     loop_run_deferred(loop);
+    loop_sockets_report_again(loop, events, n);
     if (due) {
         uv_run(&loop->uv, UV_RUN_NOWAIT);
     }
+    return !is_idle;
 }
 
-static void mask_signals(const struct chassis_loop *loop, int how)
+bool loop_turn(struct chassis_loop *loop, struct chassis_short_tasks *tasks, bool polls,
+               int most_ms)
 {
-    sigset_t set;
-    sigemptyset(&set);
-    for (unsigned i = 0; i < SIGNALS_MAX; i++) {
-        if (loop->signals[i].used) {
-            sigaddset(&set, loop->signals[i].handle.signum);
-        }
+    bool has_worked = true;
+    chassis_short_tasks_keep_in(tasks);
+    if (polls || (loop_is_shared(loop) && os_count_waking(OS_PARK_FOR_ANSWER) != 0)) {
+        has_worked = iterate(loop, most_ms, tasks != NULL);
+    } else {
+        run_inbox(loop);
+        loop_run_deferred(loop);
     }
-    pthread_sigmask(how, &set, NULL);
+    chassis_short_tasks_keep_in(NULL);
+    return has_worked;
 }
 
 /* A thread that waits for the disk takes no signal, but Linux may still choose it for one. Another
  * thread gets such a signal when it unblocks it, so every step does that. */
-static bool backup_step(void *data, uint64_t until_ns)
+bool loop_backup_step(void *data, uint64_t until_ns)
 {
     struct chassis_loop *loop = data;
     uint64_t now_ns = chassis_os_monotonic_ns();
     chassis_short_tasks_post_all(&loop->short_tasks);
-    current_loop = loop;
-    pthread_mutex_lock(&loop->run_lock);
-    mask_signals(loop, SIG_UNBLOCK);
-    iterate(loop, until_ns > now_ns ? (int)((until_ns - now_ns) / CHASSIS_NS_PER_MS) + 1 : 0);
-    mask_signals(loop, SIG_BLOCK);
+    loop_enter(loop);
+    loop_mask_signals(loop, SIG_UNBLOCK);
+    iterate(loop, until_ns > now_ns ? (int)((until_ns - now_ns) / CHASSIS_NS_PER_MS) + 1 : 0,
+            false);
+    loop_mask_signals(loop, SIG_BLOCK);
     pthread_mutex_lock(&loop->mutex);
     bool back = loop->waiting != 0, stopping = loop->stopping;
     pthread_mutex_unlock(&loop->mutex);
@@ -248,9 +340,8 @@ static void run_caller_task(struct chassis_loop *loop)
 {
     uint64_t began_ns = uv_hrtime();
     bool quick = chassis_os_caller_task_is_quick(); /* then its speed says nothing about the disk */
-    loop->until_ms = 0;                             /* nobody waits, so no timer needs a wake-up */
-    current_loop = NULL;
-    pthread_mutex_unlock(&loop->run_lock);
+    loop->n_ready--;
+    loop_leave(loop);
     bool backed_up = chassis_backup_poller_begin(&loop->backup_poller);
     chassis_os_caller_task_run();
     uint64_t now_ns = uv_hrtime(), took_ms = (now_ns - began_ns) / CHASSIS_NS_PER_MS;
@@ -266,18 +357,13 @@ static void run_caller_task(struct chassis_loop *loop)
         loop->caller_runs_from_ns =
             now_ns + MIN(took_ms * SLOW_TASK_PAUSE, PAUSE_MAX_MS) * CHASSIS_NS_PER_MS;
     }
-    pthread_mutex_lock(&loop->run_lock);
-    current_loop = loop;
+    loop_step_in(loop);
 }
 
-/* The loop is free meanwhile, as for a caller-runs task. The tasks may wait for what they dispatch, so
- * the thread keeps none of that. */
+/* The loop is free meanwhile, as for a caller-runs task. */
 static void run_short_tasks(struct chassis_loop *loop)
 {
-    chassis_os_caller_runs_allow(false);
-    loop->until_ms = 0;
-    current_loop = NULL;
-    pthread_mutex_unlock(&loop->run_lock);
+    loop_step_out(loop);
     if (chassis_backup_poller_begin(&loop->backup_poller)) {
         chassis_short_tasks_run(&loop->short_tasks);
         chassis_backup_poller_end(&loop->backup_poller);
@@ -285,11 +371,10 @@ static void run_short_tasks(struct chassis_loop *loop)
         loop->serving = false;
         chassis_short_tasks_post_all(&loop->short_tasks);
     }
-    pthread_mutex_lock(&loop->run_lock);
-    current_loop = loop;
+    loop_step_in(loop);
 }
 
-static bool may_go_on(struct chassis_loop *loop)
+bool loop_may_go_on(struct chassis_loop *loop)
 {
     pthread_mutex_lock(&loop->mutex);
     bool go_on = !loop->stopping;
@@ -318,15 +403,17 @@ static void loop_dispatch(struct chassis_executor *ex, struct chassis_task *task
     task->run(task);
     loop_run_deferred(loop);
     chassis_current_swap(call);
-    (void)idle_ms(loop, &until_ms);
-    if (until_ms < loop->until_ms) { /* the thread would sleep too long */
+    int ms = idle_ms(loop, &until_ms);
+    if (loop_is_shared(loop)) {
+        loop_set_timer_fd(loop, ms, until_ms);
+    } else if (until_ms < loop->until_ms) { /* the thread would sleep too long */
         loop_wake(loop);
     }
     current_loop = before;
     pthread_mutex_unlock(&loop->run_lock);
 }
 
-static const struct chassis_executor_ops loop_ops = {
+const struct chassis_executor_ops loop_ops = {
     .post = loop_post,
     .dispatch = loop_dispatch,
     .post_after = loop_post_after,
@@ -336,176 +423,49 @@ static const struct chassis_executor_ops loop_ops = {
     .is_current = loop_is_current,
 };
 
-static void on_iteration_end(uv_check_t *check)
-{
-    loop_run_deferred(check->data);
-}
-
-static void close_handle(uv_handle_t *handle, void *data)
-{
-    if (!uv_is_closing(handle)) {
-        uv_close(handle, NULL);
-    }
-}
-
-static void *loop_main(void *data)
+void *loop_main(void *data)
 {
     struct chassis_loop *loop = data;
     current_loop = loop;
     pthread_setname_np(pthread_self(), loop->name);
     chassis_os_low_latency();
+    if (loop->serving) {
+        os_fibers_open();
+    }
     pthread_mutex_lock(&loop->run_lock);
-    for (bool polls = true; may_go_on(loop);) {
+    for (bool polls = true; loop_may_go_on(loop);) {
         chassis_os_caller_runs_allow(loop->epoll_fd >= 0 &&
                                      uv_hrtime() >= loop->caller_runs_from_ns);
-        chassis_short_tasks_keep_in(loop->serving ? &loop->short_tasks : NULL);
-        if (polls) {
-            iterate(loop, -1);
-        } else {
-            run_inbox(loop);
-            loop_run_deferred(loop);
-        }
-        chassis_short_tasks_keep_in(NULL);
+        loop_turn(loop, loop->serving ? &loop->short_tasks : NULL, polls, -1);
+        bool has_run_one = loop_run_waiting_task(loop, &loop->short_tasks);
         while (chassis_os_caller_task_pending()) {
             run_caller_task(loop);
         }
-        bool has_short_tasks = loop->serving && loop->short_tasks.pending;
+        bool has_short_tasks =
+            loop->serving && (loop->short_tasks.pending || os_fibers_are_ready());
         if (has_short_tasks) {
             run_short_tasks(loop);
         }
-        polls = !has_short_tasks ||
-                !polls; /* their answers leave without a poll, but not twice in a row */
+        /* The answers of handlers leave without a poll, but not twice in a row. */
+        polls = !(has_short_tasks || has_run_one) || !polls;
     }
     chassis_os_caller_runs_allow(false);
-    pthread_mutex_unlock(&loop->run_lock);
+    loop_leave(loop);
+    if (os_fibers_are_open()) {
+        os_fibers_close();
+    }
+    loop_standbys_join(loop);
     chassis_backup_poller_fini(&loop->backup_poller);
-    pthread_mutex_lock(&loop->run_lock);
+    loop_enter(loop);
     while (run_inbox(loop) || loop->deferred.head != NULL) {
         loop_run_deferred(loop);
     }
     chassis_timers_fini(&loop->timers);
     loop_children_abandon(loop);
     loop_probes_abandon(loop);
-    uv_walk(&loop->uv, close_handle, NULL);
-    uv_run(&loop->uv, UV_RUN_DEFAULT);
-    int rc = uv_loop_close(&loop->uv);
-    CHASSIS_ASSERT(rc == 0);
+    loop_close_handles(loop);
     pthread_mutex_unlock(&loop->run_lock);
     return NULL;
-}
-
-static int init_handles(struct chassis_loop *loop)
-{
-    int rc = CHASSIS_FAULT("loop.init") ? -EMFILE : uv_loop_init(&loop->uv);
-    if (rc != 0) {
-        return rc;
-    }
-    loop->wake_fd = CHASSIS_FAULT("loop.wake") ? -1 : eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (loop->wake_fd < 0) {
-        uv_loop_close(&loop->uv);
-        return -EMFILE;
-    }
-    uv_check_init(&loop->uv, &loop->iteration_end);
-    uv_check_start(&loop->iteration_end, on_iteration_end);
-    uv_timer_init(&loop->uv, &loop->alarm);
-    loop->iteration_end.data = loop->alarm.data = loop;
-    return 0;
-}
-
-static int start_thread(struct chassis_loop *loop)
-{
-    pthread_attr_t attr;
-    size_t usual_bytes = 0;
-    pthread_attr_init(&attr);
-    if (loop->serving) {
-        pthread_attr_getstacksize(&attr, &usual_bytes);
-    }
-    pthread_attr_setstacksize(&attr, MAX(usual_bytes, (size_t)LOOP_STACK_BYTES));
-    int rc = CHASSIS_FAULT("loop.thread")
-                 ? EAGAIN
-                 : chassis_thread_create(&loop->thread, &attr, loop_main, loop);
-    pthread_attr_destroy(&attr);
-    if (rc != 0) {
-        uv_walk(&loop->uv, close_handle, NULL);
-        uv_run(&loop->uv, UV_RUN_DEFAULT);
-        uv_loop_close(&loop->uv);
-    }
-    return -rc;
-}
-
-static void loop_free(struct chassis_loop *loop)
-{
-    while (atomic_load(&loop->wakers) != 0) {
-        sched_yield();
-    }
-    if (loop->wake_fd >= 0) {
-        close(loop->wake_fd);
-    }
-    if (loop->epoll_fd >= 0) {
-        close(loop->epoll_fd);
-    }
-    free(loop->sockets);
-    chassis_short_tasks_fini(&loop->short_tasks);
-    pthread_mutex_destroy(&loop->mutex);
-    pthread_mutex_destroy(&loop->run_lock);
-    free(loop);
-}
-
-static int start(const char *name, bool serving, struct chassis_loop **ret_loop,
-                 struct chassis_error *err)
-{
-    struct chassis_loop *loop = chassis_base_zalloc(sizeof *loop);
-    snprintf(loop->name, sizeof loop->name, "%s", name);
-    loop->executor.ops = &loop_ops;
-    loop->executor.name = loop->name;
-    loop->alarm_due_ns = UINT64_MAX;
-    loop->wake_fd = loop->epoll_fd = -1;
-    chassis_backup_poller_init(&loop->backup_poller, backup_step, loop);
-    loop->serving = serving;
-    chassis_short_tasks_init(&loop->short_tasks);
-    chassis_queue_init(&loop->inbox);
-    chassis_queue_init(&loop->deferred);
-    chassis_list_init(&loop->children);
-    chassis_list_init(&loop->probes);
-    pthread_mutex_init(&loop->mutex, NULL);
-    pthread_mutex_init(&loop->run_lock, NULL);
-    int rc = init_handles(loop);
-    if (rc == 0) {
-        rc = start_thread(loop);
-    }
-    if (rc != 0) {
-        chassis_backup_poller_fini(&loop->backup_poller);
-        loop_free(loop);
-        return chassis_error_code(err, rc, "start event loop '%s'", name);
-    }
-    *ret_loop = loop;
-    return 0;
-}
-
-int chassis_loop_start(const char *name, struct chassis_loop **ret_loop, struct chassis_error *err)
-{
-    return start(name, false, ret_loop, err);
-}
-
-int chassis_loop_start_serving(const char *name, struct chassis_loop **ret_loop,
-                               struct chassis_error *err)
-{
-    return start(name, true, ret_loop, err);
-}
-
-void chassis_loop_stop(struct chassis_loop *loop)
-{
-    if (loop == NULL) {
-        return;
-    }
-    CHASSIS_ASSERT(current_loop != loop);
-    pthread_mutex_lock(&loop->mutex);
-    loop->stopping = true;
-    wake_begin(loop);
-    pthread_mutex_unlock(&loop->mutex);
-    wake_end(loop);
-    pthread_join(loop->thread, NULL);
-    loop_free(loop);
 }
 
 struct chassis_executor *chassis_loop_executor(struct chassis_loop *loop)
@@ -533,61 +493,4 @@ int chassis_loop_call(struct chassis_loop *loop, int (*fn)(void *data), void *da
     struct sync_call call = {.fn = fn, .data = data};
     chassis_os_call(&loop->executor, run_sync_call, &call);
     return call.result;
-}
-
-struct signal_request {
-    struct chassis_loop *loop;
-    int signal;
-    chassis_loop_signal_cb cb;
-    void *data;
-};
-
-static void on_signal(uv_signal_t *handle, int signal)
-{
-    struct watched_signal *watched = handle->data;
-    watched->cb(signal, watched->data);
-}
-
-static int watch_signal(void *data)
-{
-    struct signal_request *req = data;
-    struct watched_signal *free_slot = NULL;
-    for (unsigned i = 0; i < SIGNALS_MAX; i++) {
-        struct watched_signal *watched = &req->loop->signals[i];
-        if (watched->used && watched->handle.signum == req->signal) {
-            watched->cb = req->cb;
-            watched->data = req->data;
-            return 0;
-        }
-        if (!watched->used && free_slot == NULL) {
-            free_slot = watched;
-        }
-    }
-    if (free_slot == NULL) {
-        return CHASSIS_RESOURCE_EXHAUSTED;
-    }
-    int rc = uv_signal_init(&req->loop->uv, &free_slot->handle);
-    if (rc != 0) {
-        return rc;
-    }
-    free_slot->used = true;
-    free_slot->handle.data = free_slot;
-    free_slot->cb = req->cb;
-    free_slot->data = req->data;
-    rc = uv_signal_start(&free_slot->handle, on_signal, req->signal);
-    if (rc == 0) {
-        sigset_t set;
-        sigemptyset(&set);
-        sigaddset(&set, req->signal);
-        pthread_sigmask(SIG_UNBLOCK, &set, NULL);
-    }
-    return rc;
-}
-
-int chassis_loop_on_signal(struct chassis_loop *loop, int signal, chassis_loop_signal_cb cb,
-                           void *data, struct chassis_error *err)
-{
-    struct signal_request req = {.loop = loop, .signal = signal, .cb = cb, .data = data};
-    int rc = chassis_loop_call(loop, watch_signal, &req);
-    return rc == 0 ? 0 : chassis_error_code(err, rc, "watch signal %d", signal);
 }

@@ -43,9 +43,14 @@ static void make_room(struct chassis_loop *loop, size_t fd)
     }
 }
 
-static uint32_t to_epoll(unsigned events)
+/* In a shared loop an event would wake every thread until one has dealt with it. So it is reported once,
+ * and again after that iteration unless the owner has read all. The end of the input must be asked for:
+ * a read that has taken the last bytes does not show it. */
+static uint32_t to_epoll(const struct chassis_loop *loop, unsigned events)
 {
-    return ((events & CHASSIS_SOCKET_READ) != 0 ? EPOLLIN : 0U) |
+    uint32_t once = (uint32_t)EPOLLET | ((events & CHASSIS_SOCKET_READ) != 0 ? EPOLLRDHUP : 0U);
+    return (loop_is_shared(loop) ? once : 0U) |
+           ((events & CHASSIS_SOCKET_READ) != 0 ? EPOLLIN : 0U) |
            ((events & CHASSIS_SOCKET_WRITE) != 0 ? EPOLLOUT : 0U) |
            ((events & CHASSIS_SOCKET_ENDED) != 0 ? EPOLLRDHUP : 0U) |
            ((events & CHASSIS_SOCKET_CHANGES) != 0 ? (uint32_t)EPOLLET : 0U);
@@ -79,7 +84,7 @@ int chassis_socket_watch(struct chassis_loop *loop, struct chassis_socket *socke
                     : events == 0        ? EPOLL_CTL_DEL
                                          : EPOLL_CTL_MOD;
     int rc = loop->epoll_fd < 0 ? open_set(loop) : 0;
-    rc = rc != 0 ? rc : control(loop->epoll_fd, operation, socket->fd, to_epoll(events));
+    rc = rc != 0 ? rc : control(loop->epoll_fd, operation, socket->fd, to_epoll(loop, events));
     if (rc != 0) {
         CHASSIS_ASSERT(operation == EPOLL_CTL_ADD);
         return rc;
@@ -90,12 +95,42 @@ int chassis_socket_watch(struct chassis_loop *loop, struct chassis_socket *socke
     return 0;
 }
 
+static struct chassis_socket *find_socket(const struct chassis_loop *loop, int fd)
+{
+    return (size_t)fd < loop->n_sockets ? loop->sockets[fd] : NULL;
+}
+
 void loop_socket_report(struct chassis_loop *loop, const struct epoll_event *event)
 {
-    size_t fd = (size_t)event->data.fd;
-    struct chassis_socket *socket = fd < loop->n_sockets ? loop->sockets[fd] : NULL;
+    struct chassis_socket *socket = find_socket(loop, event->data.fd);
     unsigned events = from_epoll(event->events);
     if (socket != NULL && (events & socket->watched) != 0) {
+        socket->is_drained = false;
         socket->ready(socket, events & socket->watched);
+    }
+}
+
+/* The kernel then looks at the socket anew. */
+static void watch_again(const struct chassis_loop *loop, const struct chassis_socket *socket)
+{
+    if (socket != NULL && (socket->watched & CHASSIS_SOCKET_CHANGES) == 0) {
+        (void)control(loop->epoll_fd, EPOLL_CTL_MOD, socket->fd, to_epoll(loop, socket->watched));
+    }
+}
+
+void loop_sockets_share(struct chassis_loop *loop)
+{
+    for (size_t fd = 0; fd < loop->n_sockets; fd++) {
+        watch_again(loop, loop->sockets[fd]);
+    }
+}
+
+void loop_sockets_report_again(struct chassis_loop *loop, const struct epoll_event *events, int n)
+{
+    for (int i = 0; loop_is_shared(loop) && i < n; i++) {
+        const struct chassis_socket *socket = find_socket(loop, events[i].data.fd);
+        if (socket != NULL && !(socket->is_drained && events[i].events == EPOLLIN)) {
+            watch_again(loop, socket);
+        }
     }
 }

@@ -24,6 +24,8 @@ struct chassis_socket {
     int fd;
     void (*ready)(struct chassis_socket *socket, unsigned events);
     unsigned watched; /* 0 at first; set by the loop */
+    bool
+        is_drained; /* the owner may set it: its latest read has left nothing. It saves a system call. */
 };
 
 /* Sets the events to report; 0 stops watching. Only beginning to watch can fail, with -errno. */

@@ -273,6 +273,7 @@ int net_connection_read(struct net_connection *c, struct chassis_buf *to, size_t
     chassis_buf_reserve(to, gap + max);
     uint8_t *room = to->data + to->len + gap;
     ssize_t n = recv(c->socket.fd, room, max, MSG_DONTWAIT);
+    c->socket.is_drained = n < 0 ? errno == EAGAIN : n > 0 && (size_t)n < max;
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
         /* An ICMP error that arrives within connect() only goes to the error queue, and the socket
          * is reported as failed until that is read. The next SYN ends the attempt. */

@@ -5,13 +5,10 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include <openssl/err.h>
-#include <openssl/ssl.h>
-#include <openssl/x509v3.h>
-
 #include "auth/handshake.h"
 #include "auth/revocations.h"
 #include "base/assert.h"
+#include "net/tls_session.h"
 
 enum { SECURITY_LEVEL = 2 }; /* 112 bits: RSA of 2048, and no SHA-1 */
 enum { GROUP_X25519 = 29 };  /* RFC 8446, 4.2.7 */
@@ -25,16 +22,6 @@ enum { GROUP_X25519 = 29 };  /* RFC 8446, 4.2.7 */
 #define CIPHERS_OF_DEVICES "kECDHEPSK+CHACHA20:kPSK+AESGCM:kPSK+CHACHA20:kPSK+AESCCM"
 /* A pre-shared key is bound to one hash (RFC 8446, 4.2.11). */
 #define CIPHERS_OF_PSK "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
-
-struct net_tls {
-    SSL *ssl;
-    bool was_open, with_peer, revoked, declines_http2;
-    struct revocation_watch *watch;
-    const struct net_psk *psk;
-    char *psk_identity;
-    struct chassis_view received; /* these two are set only during a call into OpenSSL */
-    struct chassis_buf *out;
-};
 
 /* ---- OpenSSL's view of the caller's buffers ---- */
 
@@ -263,6 +250,18 @@ static bool serve_peers(SSL_CTX *context)
     return SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1;
 }
 
+/* The server's name is the owner's to check, by net_tls_is_with. */
+static bool call_http2(SSL_CTX *context)
+{
+    static const unsigned char protocols[] = "\2h2";
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+    SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION);
+    SSL_CTX_set_read_ahead(context, 1);
+    return SSL_CTX_set_alpn_protos(context, protocols, sizeof protocols - 1) == 0 &&
+           SSL_CTX_set_cipher_list(context, CIPHERS_OF_TLS_1_2) == 1 &&
+           SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) == 1;
+}
+
 static SSL_CTX *prepare(const struct chassis_auth_tls *files, enum net_tls_policy policy)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_method());
@@ -274,8 +273,9 @@ static SSL_CTX *prepare(const struct chassis_auth_tls *files, enum net_tls_polic
     if (!chassis_auth_ssl_trust(context, chassis_buf_view(&files->ca)) ||
         !chassis_auth_ssl_show(context, chassis_buf_view(&files->certificate),
                                chassis_buf_view(&files->key)) ||
-        !(policy == NET_TLS_PEERS ? serve_peers(context)
-                                  : serve_http(context, policy, files->ca.len != 0))) {
+        !(policy == NET_TLS_PEERS       ? serve_peers(context)
+          : policy == NET_TLS_OF_CALLER ? call_http2(context)
+                                        : serve_http(context, policy, files->ca.len != 0))) {
         SSL_CTX_free(context);
         return NULL;
     }
@@ -375,7 +375,9 @@ static void refresh(struct net_tls_context *context, bool server)
             context->prepared != NULL ? context->prepared : prepare_psk(context->psk, server);
         return;
     }
-    const struct chassis_auth_tls *files = chassis_auth_identity_ref(context->identity);
+    const struct chassis_auth_tls *files = context->files != NULL
+                                               ? chassis_auth_tls_ref(context->files)
+                                               : chassis_auth_identity_ref(context->identity);
     if (context->prepared == NULL || context->generation != files->generation) {
         SSL_CTX_free(context->prepared);
         context->prepared = prepare(files, context->policy);
@@ -417,7 +419,8 @@ int net_tls_new(struct net_tls_context *context, bool server, struct net_tls **r
     }
     tls->ssl = ssl;
     tls->psk = context->psk;
-    tls->with_peer = context->psk == NULL && context->policy == NET_TLS_PEERS;
+    tls->with_peer = context->psk == NULL &&
+                     (context->policy == NET_TLS_PEERS || context->policy == NET_TLS_OF_CALLER);
     *ret_tls = tls;
     return 0;
 }
@@ -516,82 +519,4 @@ void net_tls_end(struct net_tls *tls, struct chassis_buf *out)
     tls->out = out;
     (void)SSL_shutdown(tls->ssl);
     ERR_clear_error();
-}
-
-/* ---- the other side ---- */
-
-enum net_protocol net_tls_protocol(const struct net_tls *tls)
-{
-    const unsigned char *name;
-    unsigned len = 0;
-    SSL_get0_alpn_selected(tls->ssl, &name, &len);
-    if (len == 0) {
-        return NET_UNDECIDED;
-    }
-    return len == strlen("h2") ? NET_HTTP2 : NET_HTTP1;
-}
-
-const char *net_tls_psk_identity(const struct net_tls *tls)
-{
-    return tls->psk_identity;
-}
-
-/* As gRPC does it: the common name counts only in a certificate without alternative names. */
-bool net_tls_is_with(const struct net_tls *tls, const char *host)
-{
-    X509 *x509 = SSL_get0_peer_certificate(tls->ssl);
-    unsigned flags = X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
-    if (X509_get_ext_by_NID(x509, NID_subject_alt_name, -1) >= 0) {
-        flags |= X509_CHECK_FLAG_NEVER_CHECK_SUBJECT;
-    }
-    int found = X509_check_ip_asc(x509, host, 0);
-    if (found == -2) { /* `host` is no IP address */
-        found = X509_check_host(x509, host, 0, flags, NULL);
-    }
-    bool is = found == 1 && X509_check_purpose(x509, X509_PURPOSE_SSL_SERVER, 0) == 1;
-    ERR_clear_error();
-    return is;
-}
-
-static void offer(struct chassis_auth_caller *caller, bool alternative, const ASN1_STRING *name)
-{
-    unsigned char *text = NULL;
-    int len = ASN1_STRING_to_UTF8(&text, name);
-    if (len > 0) {
-        chassis_auth_caller_offer(caller, alternative, chassis_view(text, (size_t)len));
-    }
-    OPENSSL_free(text);
-}
-
-enum net_certificate net_tls_client(const struct net_tls *tls, struct chassis_auth_caller *caller)
-{
-    X509 *x509 = SSL_get0_peer_certificate(tls->ssl);
-    if (tls->psk_identity != NULL) {
-        chassis_auth_caller_offer(caller, false, chassis_view_str(tls->psk_identity));
-    }
-    if (x509 == NULL) {
-        return NET_NO_CERTIFICATE;
-    }
-    if (SSL_get_verify_result(tls->ssl) != X509_V_OK) {
-        return NET_BAD_CERTIFICATE;
-    }
-    if (tls->revoked) {
-        return NET_REVOKED_CERTIFICATE;
-    }
-    GENERAL_NAMES *names = X509_get_ext_d2i(x509, NID_subject_alt_name, NULL, NULL);
-    for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
-        int type;
-        const void *name = GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names, i), &type);
-        if (type == GEN_DNS || type == GEN_URI || type == GEN_EMAIL) {
-            offer(caller, true, name);
-        }
-    }
-    GENERAL_NAMES_free(names);
-    const X509_NAME *subject = X509_get_subject_name(x509);
-    int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
-    if (at >= 0) {
-        offer(caller, false, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
-    }
-    ERR_clear_error();
-    return NET_GOOD_CERTIFICATE;
 }

@@ -31,14 +31,16 @@ struct net_psk {
  * are for servers of HTTP: TLS 1.2 or later, ALPN, and resumption by tickets. */
 enum net_tls_policy {
     NET_TLS_PEERS,          /* TLS 1.3, and both sides must show a valid certificate */
+    NET_TLS_OF_CALLER,      /* a client of HTTP/2; the server must show a valid certificate */
     NET_TLS_REQUIRE_CLIENT, /* the handshake fails without a valid certificate */
     NET_TLS_VERIFY_CLIENT,  /* the handshake fails with an invalid one */
     NET_TLS_REPORT_CLIENT,  /* it succeeds with any: ask net_tls_client */
 };
 
-/* Zeroed at first, but for the first two members or `psk`. */
+/* Zeroed at first, but for the first three members or `psk`. */
 struct net_tls_context {
     struct chassis_auth_identity *identity;
+    const struct chassis_auth_tls *files; /* in place of an identity: one version of its content */
     enum net_tls_policy policy;
     const struct net_psk *psk;
     struct ssl_ctx_st *prepared;
@@ -59,7 +61,7 @@ int net_tls_receive(struct net_tls *tls, struct chassis_view bytes, struct chass
                     struct chassis_buf *out, struct chassis_error *err);
 /* Once, when the handshake is over: from now on the socket is shut down if the other side's
  * certificate is revoked, so free the session before closing it. One that is revoked already is an
- * error between peers. A server of HTTP learns it from net_tls_client, and tells its client. */
+ * error between peers and for a caller. A server of HTTP learns it from net_tls_client, and tells its client. */
 int net_tls_watch(struct net_tls *tls, int fd, struct chassis_error *err);
 /* Whether the handshake is over. The functions below need that. */
 bool net_tls_is_open(const struct net_tls *tls);

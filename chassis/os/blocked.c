@@ -56,8 +56,17 @@ static bool install_handler(void)
            (now.sa_handler == SIG_DFL && sigaction(SIGPROF, &ours, NULL) == 0);
 }
 
+/* The kernel ignores the size of a signal mask that is not given. So this value there marks our poll. */
+enum { POLL_MARK = 0xd4af7 };
+
+int os_blocked_poll(struct pollfd *fds, size_t n, int ms)
+{
+    long time[] = {ms / 1000, ms % 1000 * 1000000L}; /* not a timespec: see park.c */
+    return (int)syscall(SYS_ppoll, fds, n, ms < 0 ? NULL : time, NULL, (size_t)POLL_MARK);
+}
+
 /* The file has the number of the system call and its arguments. The fourth is a futex's timeout. */
-static bool waits_without_timeout(pid_t thread)
+static bool may_be_interrupted(pid_t thread)
 {
     char path[64], text[256] = "", *at = text;
     snprintf(path, sizeof path, "/proc/self/task/%d/syscall", (int)thread);
@@ -65,13 +74,14 @@ static bool waits_without_timeout(pid_t thread)
     if (file == NULL) {
         return false;
     }
-    bool in_futex = fgets(text, sizeof text, file) != NULL && strtol(text, &at, 10) == SYS_futex;
+    long number = fgets(text, sizeof text, file) != NULL ? strtol(text, &at, 10) : -1;
     fclose(file);
-    unsigned long long argument = 0;
-    for (int i = 0; in_futex && i < 4; i++) {
-        argument = strtoull(at, &at, 16);
+    unsigned long long arguments[5];
+    for (int i = 0; i < 5; i++) {
+        arguments[i] = strtoull(at, &at, 16);
     }
-    return in_futex && argument == 0;
+    return (number == SYS_futex && arguments[3] == 0) ||
+           (number == SYS_ppoll && arguments[4] == POLL_MARK);
 }
 
 static atomic_bool disabled;
@@ -84,7 +94,7 @@ void os_blocked_disable(void)
 bool os_blocked_take_frames(pid_t thread, unsigned *budget_ms, struct os_frames *ret_frames)
 {
     static atomic_flag busy = ATOMIC_FLAG_INIT;
-    if (disabled || *budget_ms == 0 || !waits_without_timeout(thread) || !install_handler() ||
+    if (disabled || *budget_ms == 0 || !may_be_interrupted(thread) || !install_handler() ||
         atomic_flag_test_and_set(&busy)) {
         return false;
     }

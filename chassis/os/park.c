@@ -58,7 +58,7 @@ void os_linger(void)
     }
 }
 
-static void end_lingering_if_last(void)
+void os_end_lingering_if_last(void)
 {
     unsigned seen = atomic_load(&lingering);
     if (seen % 2 == 1 && os_count_waking(OS_PARK_FOR_ANY) == 0 &&
@@ -93,7 +93,7 @@ static bool move_parker(struct os_parker *parker, unsigned from, unsigned to)
 bool os_park(struct os_parker *parker, uint64_t until_ns)
 {
     atomic_uint *futex = &futexes[parker->slot / BITS];
-    end_lingering_if_last();
+    os_end_lingering_if_last();
     if (!move_parker(parker, AWAKE, PARKED)) {
         return true;
     }

@@ -60,7 +60,7 @@ struct chassis_pool {
     uint64_t seen_popped, seen_ns; /* by chassis_os_pool_stalled_ns; 0 = no task waited */
 };
 
-static _Thread_local const struct chassis_pool *current_pool;
+static _Thread_local struct chassis_pool *current_pool;
 static _Thread_local struct worker *current_worker;
 
 static struct chassis_pool *pool_of(struct chassis_executor *ex)
@@ -171,10 +171,10 @@ static void pool_post(struct chassis_executor *ex, struct chassis_task *task)
 
 void chassis_os_pool_grow_for_wait(void)
 {
-    if (current_worker == NULL) {
+    struct chassis_pool *pool = current_pool;
+    if (pool == NULL) {
         return;
     }
-    struct chassis_pool *pool = current_worker->pool;
     pthread_mutex_lock(&pool->lock);
     if (pool->queue.n > pool->n_waiting && !pool->stopping && take_place(pool)) {
         (void)worker_start(free_slot(pool)); /* on failure, the existing threads continue */
@@ -412,6 +412,15 @@ bool chassis_os_pool_has_place(struct chassis_executor *executor)
 {
     return chassis_os_is_pool(executor) &&
            atomic_load(&pool_of(executor)->n_places) < pool_of(executor)->n_most;
+}
+
+bool chassis_os_pool_has_backlog(struct chassis_executor *executor)
+{
+    struct chassis_pool *pool = pool_of(executor);
+    pthread_mutex_lock(&pool->lock);
+    bool has_backlog = pool->queue.n > pool->n_waiting;
+    pthread_mutex_unlock(&pool->lock);
+    return has_backlog;
 }
 
 bool chassis_os_pool_enter(struct chassis_executor *executor)

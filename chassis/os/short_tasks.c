@@ -1,6 +1,7 @@
 #include "os/short_tasks.h"
 
 #include "base/assert.h"
+#include "os/fibers.h"
 #include "os/os.h"
 
 /* The rest then goes to the pool. So a thread that has too much work gets help from other cores, and
@@ -9,6 +10,7 @@ enum { RUN_MS = 1 };
 enum { LONG_TASKS_MAX = 32 }; /* so that workers do not idle through a long iteration */
 
 static _Thread_local struct chassis_short_tasks *keeper, *runner;
+static _Thread_local bool is_ending;
 
 void chassis_short_tasks_init(struct chassis_short_tasks *tasks)
 {
@@ -20,7 +22,7 @@ void chassis_short_tasks_init(struct chassis_short_tasks *tasks)
 
 void chassis_short_tasks_fini(struct chassis_short_tasks *tasks)
 {
-    CHASSIS_ASSERT(tasks->kept.n == 0 && tasks->long_tasks.n == 0);
+    CHASSIS_ASSERT(tasks->kept.n == 0 && tasks->long_tasks.n == 0 && tasks->one == NULL);
     pthread_mutex_destroy(&tasks->lock);
 }
 
@@ -51,6 +53,44 @@ void chassis_long_task_dispatch(struct chassis_executor *pool, struct chassis_ta
     chassis_queue_push(&keeper->long_tasks, task);
 }
 
+/* A task must not pass those that wait for a worker. */
+static void keep_one(struct chassis_executor *pool, struct chassis_task *task)
+{
+    if (keeper->one != NULL || !chassis_os_pool_has_place(pool) ||
+        chassis_os_pool_has_backlog(pool)) {
+        chassis_long_task_dispatch(pool, task);
+        return;
+    }
+    CHASSIS_ASSERT(!task->queued);
+    keeper->one = task;
+    keeper->one_pool = pool;
+}
+
+void chassis_waiting_task_dispatch(struct chassis_executor *pool, struct chassis_task *task)
+{
+    if (keeper == NULL) {
+        chassis_post(pool, task);
+        return;
+    }
+    keeper->saw_waiting = true;
+    keep_one(pool, task);
+}
+
+bool chassis_short_tasks_are_running(void)
+{
+    return runner != NULL && runner->is_running && os_fibers_are_open();
+}
+
+void chassis_task_note_ending(void)
+{
+    is_ending = runner != NULL;
+}
+
+bool chassis_kept_task_is_ending(void)
+{
+    return is_ending;
+}
+
 bool chassis_short_tasks_pending(void)
 {
     return keeper != NULL && keeper->pending;
@@ -59,6 +99,13 @@ bool chassis_short_tasks_pending(void)
 void chassis_short_task_dispatch(struct chassis_executor *pool, struct chassis_task *task)
 {
     struct chassis_short_tasks *tasks = keeper;
+    if (tasks != NULL) {
+        tasks->saw_short = true;
+    }
+    if (tasks != NULL && tasks->keeps_one) {
+        keep_one(pool, task);
+        return;
+    }
     if (tasks == NULL || (tasks->pending && tasks->pool != pool) ||
         !chassis_os_pool_has_place(pool)) {
         chassis_post(pool, task);
@@ -101,20 +148,56 @@ bool chassis_short_tasks_hand_over(void)
 
 void chassis_short_tasks_run(struct chassis_short_tasks *tasks)
 {
-    CHASSIS_ASSERT(keeper == NULL && tasks->pending);
+    CHASSIS_ASSERT(keeper == NULL && (tasks->pending || os_fibers_exist()));
     tasks->pending = false;
-    if (chassis_os_pool_enter(tasks->pool)) {
+    if (!chassis_os_pool_enter(tasks->pool)) {
+        chassis_short_tasks_post_all(tasks);
+        os_fibers_resume(); /* they have begun, and cannot move */
+    } else {
         uint64_t until_ns = chassis_os_monotonic_ns() + RUN_MS * CHASSIS_NS_PER_MS;
         struct chassis_task *task;
         runner = tasks;
+        tasks->is_running = true;
+        os_fibers_resume();
+        is_ending = false;
         do {
             task = take(tasks);
             if (task != NULL) {
                 task->run(task);
+                is_ending = false;
             }
         } while (task != NULL && chassis_os_monotonic_ns() < until_ns);
         runner = NULL;
+        tasks->is_running = false;
         chassis_os_pool_leave(tasks->pool);
+        chassis_short_tasks_post_all(tasks);
     }
-    chassis_short_tasks_post_all(tasks);
+    os_fibers_send();
+}
+
+static struct chassis_task *take_one(struct chassis_short_tasks *tasks)
+{
+    struct chassis_task *task = tasks->one;
+    CHASSIS_ASSERT(keeper == NULL && task != NULL);
+    tasks->one = NULL;
+    return task;
+}
+
+void chassis_short_tasks_post_one(struct chassis_short_tasks *tasks)
+{
+    chassis_post(tasks->one_pool, take_one(tasks));
+}
+
+void chassis_short_tasks_run_one(struct chassis_short_tasks *tasks)
+{
+    if (!chassis_os_pool_enter(tasks->one_pool)) {
+        chassis_short_tasks_post_one(tasks);
+        return;
+    }
+    struct chassis_task *task = take_one(tasks);
+    runner = tasks;
+    task->run(task);
+    runner = NULL;
+    is_ending = false;
+    chassis_os_pool_leave(tasks->one_pool);
 }

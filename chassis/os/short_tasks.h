@@ -5,6 +5,7 @@
  *
  * Such a task has every right of a task of the pool: the thread has left its loop, and counts as one
  * of the pool's. If the task blocks, the loop's backup poller posts the others and serves the loop.
+ * A task that will wait, as for another service, is run only while another thread serves the loop.
  * Long tasks are kept only until the iteration is over, so that one system call wakes their workers.
  *
  * Threads: the loop's own, but for `post_all`. Ownership: a pool outlives the loops that run its tasks.
@@ -18,6 +19,11 @@
 
 struct chassis_short_tasks {
     bool pending; /* some were kept since the last run */
+    bool is_running;
+    bool keeps_one;              /* the owner's choice: short tasks are kept like waiting ones */
+    bool saw_short, saw_waiting; /* were dispatched; the owner clears these */
+    struct chassis_task *one;    /* the first waiting task; NULL = none */
+    struct chassis_executor *one_pool;
     struct chassis_queue long_tasks;
     struct chassis_executor *long_pool;
     pthread_mutex_t lock; /* guards the rest against the backup poller */
@@ -30,26 +36,38 @@ void chassis_short_tasks_fini(struct chassis_short_tasks *tasks);
 /* From now on this thread keeps the short tasks that it dispatches. NULL = it posts them.
  * The long tasks that it has kept so far are posted. */
 void chassis_short_tasks_keep_in(struct chassis_short_tasks *tasks);
-/* Afterwards none is kept. The thread must not keep further ones meanwhile. */
+/* Also resumes the fibers that are ready. Afterwards none is kept. The thread must not keep further ones meanwhile. */
 void chassis_short_tasks_run(struct chassis_short_tasks *tasks);
 bool chassis_short_tasks_post_all(struct chassis_short_tasks *tasks); /* false if none was kept */
+/* These two take `one`, which is not NULL. */
+void chassis_short_tasks_run_one(struct chassis_short_tasks *tasks);
+void chassis_short_tasks_post_one(struct chassis_short_tasks *tasks);
 
 /* Keeps or posts the task. On any thread, and for any executor. */
 void chassis_short_task_dispatch(struct chassis_executor *pool, struct chassis_task *task);
+void chassis_waiting_task_dispatch(struct chassis_executor *pool, struct chassis_task *task);
 void chassis_long_task_dispatch(struct chassis_executor *pool, struct chassis_task *task);
 /* Before a wait: if this is a short task, posts those behind it. True if there were any. */
 bool chassis_short_tasks_hand_over(void);
+/* Whether the calling thread is running short tasks, and may start a fiber for one. */
+bool chassis_short_tasks_are_running(void);
+/* A task promises that it is about to return. If it was kept, its thread is then back at the loop, so
+ * what it posts there need wake nobody. */
+void chassis_task_note_ending(void);
+bool chassis_kept_task_is_ending(void);
 /* Whether the calling thread will run short tasks after this iteration. */
 bool chassis_short_tasks_pending(void);
 
 /* pool.c. A guest takes the place of a thread that the pool could still start, so a pool of fixed size
  * has none. */
 bool chassis_os_pool_has_place(struct chassis_executor *executor); /* false if it is no pool */
-bool chassis_os_pool_enter(struct chassis_executor *pool);         /* false if it is full */
+bool chassis_os_pool_has_backlog(
+    struct chassis_executor *pool);                        /* tasks that no thread is woken for */
+bool chassis_os_pool_enter(struct chassis_executor *pool); /* false if it is full */
 void chassis_os_pool_leave(struct chassis_executor *pool);
 bool chassis_os_is_pool(const struct chassis_executor *executor);
 void chassis_os_pool_post_all(struct chassis_executor *pool, struct chassis_queue *tasks);
-/* Before a wait for another service: if this is a worker and a task has none, starts one. Otherwise a
+/* Before a wait for another service: if this is a thread of a pool and a task has none, starts one. Otherwise a
  * pool grows only while processors are idle, and the small batches of few threads keep them busy. */
 void chassis_os_pool_grow_for_wait(void);
 

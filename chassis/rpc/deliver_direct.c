@@ -8,6 +8,7 @@
 #include "os/os.h"
 #include "os/short_tasks.h"
 #include "rpc/deliver.h"
+#include "rpc/fiber.h"
 #include "rpc/memory.h"
 #include "rpc/run_time.h"
 #include "rpc/server_impl.h"
@@ -69,11 +70,9 @@ static bool may_message_be_short(const struct chassis_call *call)
 /* Runs the handler, and notes how long it took. For a unary call, shedding does that. */
 static void time_handler(struct chassis_call *call, chassis_invoke_fn fn)
 {
-    uint64_t begun_ns = chassis_os_monotonic_ns();
-    rpc_run_time_begin(begun_ns);
+    rpc_run_time_begin(chassis_os_monotonic_ns());
     fn(call->method->service->handlers, call, call->request);
-    rpc_brevity_note(&call->method->metrics->brevity,
-                     rpc_run_time_end(begun_ns, chassis_os_monotonic_ns()));
+    rpc_run_time_end(&call->method->metrics->brevity, chassis_os_monotonic_ns());
 }
 
 static void step_run(struct chassis_call *call)
@@ -124,11 +123,37 @@ static void step_task(struct chassis_task *task)
     step_run(chassis_container_of(task, struct chassis_call, task));
 }
 
+/* The task may have been posted to a worker after all. */
+static void fiber_task(struct chassis_task *task)
+{
+    struct chassis_call *call = chassis_container_of(task, struct chassis_call, task);
+    task->run = step_task;
+    if (!chassis_short_tasks_are_running()) {
+        step_run(call);
+    } else if (!rpc_fiber_start(step_run, call)) {
+        chassis_post(call->server->options.workers, task);
+    }
+}
+
+static bool gets_fiber(const struct chassis_call *call)
+{
+    return call->method->allows_fibers && !rpc_is_stream(call) &&
+           rpc_brevity_take_fiber(&call->method->metrics->brevity) &&
+           rpc_shed_workers_are_calm(call->server->shed);
+}
+
 /* In overload all calls wait in one queue, so that its waits tell how long it is. */
 static bool is_short(const struct chassis_call *call)
 {
     return (!rpc_is_stream(call) || may_message_be_short(call)) &&
            rpc_is_short(&call->method->metrics->brevity) &&
+           rpc_shed_workers_are_calm(call->server->shed);
+}
+
+static bool will_wait(const struct chassis_call *call)
+{
+    return !rpc_is_stream(call) &&
+           atomic_load_explicit(&call->method->metrics->brevity.waits, memory_order_relaxed) &&
            rpc_shed_workers_are_calm(call->server->shed);
 }
 
@@ -152,8 +177,13 @@ void rpc_direct_start(struct chassis_call *call)
     chassis_call_ref(call);
     if (call->method->runs_on == CHASSIS_ON_QUEUE) {
         step_run(call);
+    } else if (gets_fiber(call)) {
+        call->task.run = fiber_task;
+        chassis_short_task_dispatch(call->server->options.workers, &call->task);
     } else if (is_short(call)) {
         chassis_short_task_dispatch(call->server->options.workers, &call->task);
+    } else if (will_wait(call)) {
+        chassis_waiting_task_dispatch(call->server->options.workers, &call->task);
     } else {
         chassis_long_task_dispatch(call->server->options.workers, &call->task);
     }

@@ -8,8 +8,19 @@
 #include "base/assert.h"
 #include "base/scope.h"
 #include "log/mistake.h"
+#include "os/current.h"
+#include "os/short_tasks.h"
 #include "proto/check.h"
 #include "rpc/call_impl.h"
+#include "rpc/server_impl.h"
+
+/* A type is constant data to its users, so it is kept for the life of the process. */
+struct rebound {
+    struct rebound *next;
+    struct chassis_service_type type;
+    struct chassis_method_binding bindings[];
+};
+static struct rebound *_Atomic all;
 
 /* Copies the response, so that AddressSanitizer reports any part of it that is dead. It does not see
  * the library's own reads, but it does see memcpy. */
@@ -49,9 +60,23 @@ void rpc_call_end_with(struct chassis_call *call, int code, const struct chassis
     }
 }
 
+/* Whether generated code calls the method's function. That code returns right after it has ended the call. */
+static bool has_function(const struct chassis_method_binding *binding)
+{
+    const struct rebound *r = all;
+    while (r != NULL &&
+           (uintptr_t)binding - (uintptr_t)r->bindings >= r->type.n_methods * sizeof *binding) {
+        r = r->next;
+    }
+    return r != NULL && binding->present == NULL;
+}
+
 TAKES_DEAD_STACK void chassis_call_end(struct chassis_call *call, int code, const void *message,
                                        const struct chassis_error *err)
 {
+    if (call == chassis_os_current && call->method != NULL && has_function(call->method->binding)) {
+        chassis_task_note_ending();
+    }
     if (code != 0 ||
         (message == NULL && chassis_call_method(call)->kind == CHASSIS_SERVER_STREAM)) {
         rpc_call_end_with(call, code, err);
@@ -65,14 +90,6 @@ TAKES_DEAD_STACK void chassis_call_end(struct chassis_call *call, int code, cons
     }
     rpc_call_reply(call, message, DEAD_STACK());
 }
-
-/* A type is constant data to its users, so it is kept for the life of the process. */
-struct rebound {
-    struct rebound *next;
-    struct chassis_service_type type;
-    struct chassis_method_binding bindings[];
-};
-static struct rebound *_Atomic all;
 
 struct chassis_service chassis_service_rebind(const struct chassis_service_type *type,
                                               const chassis_invoke_fn *invoke, const void *handlers,
@@ -88,6 +105,8 @@ struct chassis_service chassis_service_rebind(const struct chassis_service_type 
             r->bindings[i].present = NULL;
         }
     }
-    r->next = atomic_exchange(&all, r);
+    r->next = all;
+    while (!atomic_compare_exchange_weak(&all, &r->next, r)) {
+    }
     return (struct chassis_service){.type = &r->type, .handlers = handlers, .data = data};
 }

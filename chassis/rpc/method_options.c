@@ -44,6 +44,7 @@ static void inherit(struct chassis_method_options *row, const struct chassis_met
     INHERIT(read_ahead);
     INHERIT(timeout_ms);
     INHERIT(never_shed);
+    INHERIT(allows_fibers);
 #undef INHERIT
 }
 

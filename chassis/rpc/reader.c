@@ -218,7 +218,7 @@ chassis_stream_read(struct chassis_client *client, const struct chassis_method *
     r->failure.code =
         open_stream(r, client, request, DEAD_STACK(), options != NULL ? *options : none);
     chassis_short_tasks_hand_over();
-    rpc_keep_method_on_workers(chassis_current());
+    rpc_note_handler_waits(chassis_current());
     return r;
 }
 

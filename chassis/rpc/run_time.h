@@ -6,15 +6,15 @@
 #ifndef CHASSIS_RPC_RUN_TIME_H
 #define CHASSIS_RPC_RUN_TIME_H
 
-#include <stdint.h>
+#include "rpc/brevity.h"
 
 void rpc_run_time_begin(uint64_t now_ns);
-/* The result may be too high, but is never too low. */
-uint64_t rpc_run_time_end(uint64_t begun_ns, uint64_t now_ns);
+/* Notes the run in `brevity`. Returns its time, which may be too high but is never too low. */
+uint64_t rpc_run_time_end(struct rpc_brevity *brevity, uint64_t now_ns);
 
 struct chassis_call;
-/* Counts the call's handler as long, however soon it ends. As short handlers, those that wait would
+/* Counts the call's handler as one that waits, however soon it ends. As short handlers, those would
  * each wait for the one before. */
-void rpc_keep_method_on_workers(const struct chassis_call *call); /* may be NULL */
+void rpc_note_handler_waits(const struct chassis_call *call); /* may be NULL */
 
 #endif

@@ -182,6 +182,7 @@ static struct chassis_server_method *method_new(struct chassis_server *server,
         m->encoded = o->encoded;
         m->rare = o->rare;
         m->never_shed = o->never_shed;
+        m->allows_fibers = o->allows_fibers;
         m->timeout_ms = o->timeout_ms;
         if (o->request_bytes_max != 0 && o->request_bytes_max < m->request_bytes_max) {
             m->request_bytes_max = o->request_bytes_max;

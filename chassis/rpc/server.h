@@ -48,7 +48,7 @@ struct chassis_server_method {
     bool idempotent;
     bool encoded;
     bool rare;
-    bool never_shed;
+    bool never_shed, allows_fibers;
     bool intercepted;  /* by the author's interceptors */
     bool relayed_only; /* see rpc/relay.h */
     uint32_t timeout_ms;

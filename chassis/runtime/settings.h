@@ -50,7 +50,8 @@ enum settings_store {
     \
     KEY(client_attempts, INT, "service.clients.attempts", "3", "Most attempts of a call of another service, or of an HTTP request.", .min = 1, .max = 100) \
     KEY(client_retries, INT, "service.clients.retries", "10", "Retries that a client may make, in percent of its calls, beyond 10 a second; 0 = none.", .min = 0, .max = 1000) \
-    KEY(client_bundles, BOOL, "service.clients.bundles", "true", "Send and accept calls in bundles, which saves processor time under load.") \
+    KEY(client_bundles, BOOL, "service.clients.bundles", "true", "Deprecated: it has no effect.") \
+    KEY(client_lines, BOOL, "service.clients.lines", "true", "Let blocking calls to services of the chassis use connections of their own, which saves processor time.") \
     KEY(client_hedges, INT, "service.clients.hedges", "5", "Second attempts of slow calls without side effects, in percent of a client's calls; 0 = none.", .min = 0, .max = 100) \
     \
     KEY(log_level, ENUM, "service.logging.level", "info", "Records below this level are not written.", .choices = CONFIG_CHOICES("trace", "debug", "info", "warn", "error", "fatal", "off"), .flags = CONFIG_COMMON) /* enum chassis_log_level */ \

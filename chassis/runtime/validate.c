@@ -11,7 +11,7 @@
 
 #include "base/array.h"
 #include "net/bind.h"
-#include "rpc/bundle.h"
+#include "http/lines/lines.h"
 #include "runtime/internal.h"
 
 void chassis_runtime_with_validator(struct chassis *c, struct chassis_validator validator)
@@ -226,7 +226,7 @@ int stage_settings(struct chassis *c, struct chassis_error *err)
 {
     struct runtime_validation *v = &c->validation;
     int rc = 0;
-    rpc_bundles_are_on = c->settings.client_bundles;
+    rpc_lines = c->settings.client_lines ? &http_lines : NULL;
     for (unsigned i = 0; rc == 0 && i < v->n_validators; i++) {
         rc = run_at_start(c, &v->validators[i], err);
     }

@@ -1,5 +1,6 @@
 /* Pools of connections. Threads get them in the order in which they asked. */
 #include "base/hash.h"
+#include "os/fibers.h"
 #include "sql/internal.h"
 
 enum {
@@ -426,6 +427,7 @@ int sql_take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **ret
              struct chassis_error *why)
 {
     int rc;
+    os_fiber_pin(); /* another fiber could wait for this connection, or for a lock of its transaction */
     while ((rc = take(pool, wait, ret_slot, why)) == CHASSIS_BUSY) {
         chassis_error_clear(why);
     }

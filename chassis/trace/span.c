@@ -231,6 +231,19 @@ void trace_span_enter(struct chassis_span *span, uint64_t work)
     innermost = trace_span_ref(span);
 }
 
+struct chassis_span *trace_spans_take(void)
+{
+    struct chassis_span *spans = innermost;
+    innermost = NULL;
+    return spans;
+}
+
+void trace_spans_put_back(struct chassis_span *spans)
+{
+    leave_all(NULL);
+    innermost = spans;
+}
+
 /* ---- the end ---- */
 
 bool trace_is_notable(int code, uint64_t duration_ns, bool lasting)

@@ -83,6 +83,9 @@ bool trace_is_notable(int code, uint64_t duration_ns, bool lasting);
 void trace_span_enter(struct chassis_span *span, uint64_t work);
 /* The innermost span of this thread that has not ended, or NULL. Borrowed. */
 struct chassis_span *trace_span_innermost(uint64_t work);
+/* For a fiber: takes all spans from this thread, and later puts them in the place of any others. */
+struct chassis_span *trace_spans_take(void);
+void trace_spans_put_back(struct chassis_span *spans);
 
 /* encode.c: appends the ended span as opentelemetry.proto.trace.v1.Span. */
 void trace_span_encode(const struct chassis_span *span, struct chassis_buf *out);

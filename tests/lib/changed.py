@@ -30,7 +30,7 @@ TESTS_OF = {
                                                               r"|machine_loss|sim/cluster$",
     r"chassis/(http|websocket)/": r"^chassis/(files|forms|half|one_port|open|slow|visitors|websocket)"
                                   r"|e2e/(buf_curl|connect|fetch|web_clients|wall_page)|outside_callers",
-    r"chassis/(rpc|net|loop|os)/": r"^chassis/(?!realworld)|rpc_drain|-bundled|fuse/bundles|interop/"
+    r"chassis/(rpc|net|loop|os)/": r"^chassis/(?!realworld)|rpc_drain|-on-lines|fuse/lines|interop/"
                                    r"|e2e/(grpc_js|pushback)|neighbours",
     r"chassis/(runtime|config|log|platform)/": r"^chassis/(?!realworld)|check_config|sicknesses|outages"
                                                r"|runtime_service_manager|outside_callers|man_and_units",

@@ -156,15 +156,6 @@ static void on_head(struct http2_stream *s, const nghttp2_frame *frame)
     http2_schedule(s);
 }
 
-static void note_settings(struct http2_connection *c, const nghttp2_settings *settings)
-{
-    enum { GRPC_ALLOW_TRUE_BINARY_METADATA = 0xfe03 }; /* gRPC's proposal G1 */
-    for (size_t i = 0; i < settings->niv; i++) {
-        c->from_grpc_core =
-            c->from_grpc_core || settings->iv[i].settings_id == GRPC_ALLOW_TRUE_BINARY_METADATA;
-    }
-}
-
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *data)
 {
     struct http2_connection *c = data;
@@ -174,11 +165,9 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         http2_input_pong(c, frame->ping.opaque_data);
     }
     c->greeted = true; /* nghttp2 lets nothing else come first */
-    if (type == NGHTTP2_SETTINGS) {
-        note_settings(c, &frame->settings);
-    }
     if (type == NGHTTP2_SETTINGS &&
-        !http2_budget_spend(&c->budget, c->n_streams / STREAMS_PER_FRAME)) {
+        (!http2_note_settings(c, &frame->settings) ||
+         !http2_budget_spend(&c->budget, c->n_streams / STREAMS_PER_FRAME))) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
     if (type == NGHTTP2_DATA && frame->hd.length != 0 && frame->hd.length == frame->data.padlen) {
@@ -211,14 +200,11 @@ static void on_last_reset(struct chassis_timer *timer)
 
 /* The answer is complete before the request. gRPC asks for a reset then. But HAProxy, like some
  * clients, drops the answer if a reset comes while it is sending. So the client gets time to end the
- * stream itself. A bundle has no proxy, and its reset spares the client one of its own. */
+ * stream itself. */
 static void end_early(struct http2_stream *s)
 {
     http2_stream_stop(s, HTTP2_STREAM_OVER);
-    if (s->role == HTTP2_BUNDLE) {
-        nghttp2_submit_rst_stream(s->connection->session, NGHTTP2_FLAG_NONE, s->id,
-                                  NGHTTP2_NO_ERROR);
-    } else if (s->role != HTTP2_EXCHANGE) {
+    if (s->role != HTTP2_EXCHANGE) {
         s->last_reset.run = on_last_reset;
         http2_arm(s->h2, &s->last_reset, LAST_RESET_MS);
     }

@@ -4,7 +4,7 @@
 #include "base/bytes.h"
 #include "http/protocols/gzip.h"
 #include "http/http2/internal.h"
-#include "rpc/bundle.h"
+#include "rpc/client/lines.h"
 #include "rpc/span.h"
 
 enum { ONE_FRAME_BYTES = 16 << 10 };
@@ -393,8 +393,8 @@ void http2_grpc_respond(struct http2_stream *s)
         HTTP2_ADD_CONSTANT(&head, "grpc-accept-encoding", HTTP_CODINGS);
     }
     http2_head_add_pairs(&head, has_head ? &s->head : &s->tail, true);
-    if (has_head && http2_bundle_is_offered(s)) {
-        HTTP2_ADD_CONSTANT(&head, RPC_BUNDLE_HEADER, "1");
+    if (has_head && http2_offers_lines(s)) {
+        HTTP2_ADD_CONSTANT(&head, RPC_LINES_HEADER, "1");
     }
     http2_respond(s, &head, has_head ? read_answer : NULL, has_head && lasting);
 }

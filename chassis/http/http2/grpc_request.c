@@ -129,10 +129,6 @@ static void check_codec(const struct http2_grpc *g, const char *subtype)
 static void decode_binary(struct http2_stream *s, struct http2_field whole)
 {
     struct chassis_buf raw = {0};
-    if (http2_is_member(s)) { /* a bundle carries the bytes themselves */
-        *http2_stream_new_field(s) = whole;
-        return;
-    }
     for (uint32_t at = whole.value_at, end = at + whole.value_len; at <= end;) {
         uint8_t *text = s->text.data + at;
         uint32_t len = (uint32_t)strcspn((const char *)text, ","), space = text[0] == ' ';
@@ -232,9 +228,8 @@ static int read_head(struct http2_stream *s, struct chassis_error *err)
 bool http2_grpc_begin(struct http2_stream *s)
 {
     struct http2_grpc *g = &s->grpc;
-    bool is_member = http2_is_member(s);
-    const char *subtype = is_member ? "" : subtype_of(http2_known(s, HTTP2_CONTENT_TYPE)), *why;
-    const char *method = is_member ? "POST" : http2_known(s, HTTP2_METHOD);
+    const char *subtype = subtype_of(http2_known(s, HTTP2_CONTENT_TYPE)), *why;
+    const char *method = http2_known(s, HTTP2_METHOD);
     if (subtype == NULL || method == NULL || strcmp(method, "POST") != 0) {
         return false;
     }
@@ -386,10 +381,6 @@ static void go_on(struct http2_stream *s)
     pthread_mutex_unlock(&s->lock);
     if (dropped) {
         http2_stream_reset(s, NGHTTP2_ENHANCE_YOUR_CALM);
-    } else if (http2_is_member(s)) {
-        if (has_status && !g->responded) {
-            http2_bundle_note_answer(s);
-        }
     } else if (!g->responded && (has_head || has_status)) {
         http2_grpc_respond(s);
     } else if (has_data || has_status) {

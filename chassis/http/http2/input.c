@@ -66,16 +66,12 @@ bool http2_input_count(struct http2_stream *s)
         return true;
     }
     /* A large head costs its client almost nothing, so one connection gets a quarter for them. */
-    bool is_head = s->state == HTTP2_STREAM_HEAD || http2_is_member(s);
-    if (held_by_all(h2->all) <= quota && (!is_head || c->held_head_bytes <= quota / 4)) {
-        return true;
-    }
-    s->is_over_quota =
-        s->state == HTTP2_STREAM_OPEN && s->role != HTTP2_EXCHANGE && http2_bundle_is_asked_for(s);
-    if (!s->is_over_quota) {
+    if (held_by_all(h2->all) > quota ||
+        (s->state == HTTP2_STREAM_HEAD && c->held_head_bytes > quota / 4)) {
         http2_stream_reset(s, NGHTTP2_ENHANCE_YOUR_CALM);
+        return false;
     }
-    return s->is_over_quota;
+    return true;
 }
 
 static void open_window(struct http2_stream *s, size_t len)

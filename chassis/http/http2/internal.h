@@ -35,7 +35,6 @@ struct http2 {
     struct chassis_server *server;
     const struct chassis_server_options *limits;
     size_t head_bytes_max;
-    struct chassis_counter *bundled_calls;
     struct chassis_loop *loop;
 
     struct http_home home;
@@ -131,7 +130,7 @@ struct http2_connection {
     bool on_unix_socket;               /* nghttp2 does not check its messages */
     bool from_chassis;                 /* by its first call */
     bool from_grpc_core;               /* by its settings, so it is no proxy of HTTP */
-    unsigned n_answers;                /* of unary calls; some of them offer bundles */
+    unsigned n_answers;                /* of unary calls; some of them offer lines */
     bool ignores_goaway;               /* so its FIN is not awaited either */
     bool greeted;                      /* the client's SETTINGS have come */
     uint64_t heard_ns, wrote_ns;       /* the last progress in each direction */
@@ -158,7 +157,7 @@ enum http2_stream_state {
     HTTP2_STREAM_CLOSED, /* nghttp2 has forgotten it */
 };
 
-enum http2_role { HTTP2_NO_ROLE, HTTP2_GRPC, HTTP2_BUNDLE, HTTP2_EXCHANGE, HTTP2_REFUSED };
+enum http2_role { HTTP2_NO_ROLE, HTTP2_GRPC, HTTP2_EXCHANGE, HTTP2_REFUSED };
 
 enum http2_permit {
     HTTP2_NO_PERMIT,
@@ -260,11 +259,6 @@ struct http2_stream {
     struct http_exchange *exchange; /* NULL once it is detached */
     bool continued;                 /* "100 Continue" is sent, or not wanted */
     struct http2_grpc grpc;
-
-    struct http2_bundle *bundle;  /* that it carries, while it is open */
-    bool is_over_quota;           /* so its step refuses that bundle, unless it has begun */
-    struct http2_stream *carrier; /* of a member, until that is closed */
-    uint8_t index;                /* likewise */
 };
 
 /* The headers of an answer. Constants are not copied. */
@@ -289,11 +283,6 @@ static inline struct chassis_view http2_field_value(const struct http2_stream *s
 static inline struct chassis_view http2_input(const struct http2_stream *s)
 {
     return chassis_view(s->in.len != 0 ? s->in.data + s->in_begin : NULL, s->in.len - s->in_begin);
-}
-/* Whether it is a call in a bundle, which nghttp2 does not know. */
-static inline bool http2_is_member(const struct http2_stream *s)
-{
-    return s->id == 0;
 }
 static inline void http2_arm(struct http2 *h2, struct chassis_timer *timer, uint64_t ms)
 {
@@ -391,14 +380,10 @@ void http2_grpc_set_status(struct http2_stream *s, struct chassis_call *call,
 void http2_grpc_respond(struct http2_stream *s); /* once there is a head or a status */
 void http2_grpc_on_wake(struct chassis_task *task);
 
-/* bundle.c */
-bool http2_bundle_is_offered(struct http2_stream *s); /* in the head of this answer */
-bool http2_bundle_is_asked_for(const struct http2_stream *s);
-bool http2_bundle_begin(struct http2_stream *s); /* false: it is no bundle that may be served */
-void http2_bundle_step(struct http2_stream *s);
-void http2_bundle_note_answer(struct http2_stream *member); /* once it has its status */
-void http2_bundle_reset_member(struct http2_stream *member, uint32_t code);
-void http2_bundle_forget(struct http2_stream *member); /* once it is closed */
+/* offer.c */
+bool http2_offers_lines(struct http2_stream *s); /* in the head of this answer */
+/* False if they are those of a line, and the port has no room for one. */
+bool http2_note_settings(struct http2_connection *c, const nghttp2_settings *settings);
 
 /* exchange.c */
 void http2_exchange_begin(struct http2_stream *s);

@@ -141,8 +141,7 @@ static struct http2 *thread_new(struct http2_server *all, struct chassis_loop *l
     h2->server = o->server;
     h2->limits = chassis_server_limits(o->server);
     h2->head_bytes_max = MAX(o->header_bytes_max, h2->limits->metadata_bytes_max);
-    h2->bundled_calls = chassis_counter("draft_rpc_server_bundled_calls_total",
-                                        "Calls that arrived in bundles.", NULL, 0);
+    (void)chassis_counter("draft_rpc_server_bundled_calls_total", "Deprecated: always 0.", NULL, 0);
     h2->loop = loop;
     h2->run.run = on_run;
     h2->resume.run = on_resume;

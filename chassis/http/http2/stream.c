@@ -242,9 +242,7 @@ void http2_stream_stop(struct http2_stream *s, enum http2_stream_state state)
 
 void http2_stream_reset(struct http2_stream *s, uint32_t code)
 {
-    if (s->state != HTTP2_STREAM_CLOSED && http2_is_member(s)) {
-        http2_bundle_reset_member(s, code);
-    } else if (s->state != HTTP2_STREAM_CLOSED) {
+    if (s->state != HTTP2_STREAM_CLOSED) {
         nghttp2_submit_rst_stream(s->connection->session, NGHTTP2_FLAG_NONE, s->id, code);
         http2_stream_stop(s, HTTP2_STREAM_OVER);
         http2_schedule_flush(s->connection);
@@ -266,18 +264,13 @@ static void refuse_other_protocol(struct http2_stream *s)
 
 void http2_stream_step(struct http2_stream *s)
 {
-    if (s->role == HTTP2_NO_ROLE && s->state == HTTP2_STREAM_OPEN && !http2_bundle_begin(s) &&
-        !http2_grpc_begin(s)) {
+    if (s->role == HTTP2_NO_ROLE && s->state == HTTP2_STREAM_OPEN && !http2_grpc_begin(s)) {
         bool of_peers = s->connection->listener->kind == HTTP_PEER_PORT;
         (of_peers ? refuse_other_protocol : http2_exchange_begin)(s);
     }
     bool done = s->role != HTTP2_GRPC || http2_grpc_step(s);
     if (s->role == HTTP2_EXCHANGE) {
         http2_exchange_step(s);
-    } else if (s->role == HTTP2_BUNDLE) {
-        http2_bundle_step(s);
-    } else if (s->state == HTTP2_STREAM_CLOSED) {
-        http2_bundle_forget(s);
     }
     if (s->state >= HTTP2_STREAM_OVER) {
         http2_input_discard(s);

@@ -138,6 +138,9 @@ struct chassis_method_options {
     bool never_shed; /* not refused for overload: for what keeps a caller alive, as heartbeats do */
     bool inherit;    /* each option that this row leaves zero is that of the row "*" */
     bool is_public;  /* this row is meant to do without the `access` and `scope` of the row "*" */
+    /* A promise: the handler holds no lock and no thread-local state across a call of another service.
+     * A unary method on the workers may then run on a fiber, which costs less under load. */
+    bool allows_fibers;
 };
 
 /* A service as registered: the generated type, the author's handlers, options and data. */

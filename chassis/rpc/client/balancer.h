@@ -76,7 +76,7 @@ enum rpc_verdict {
 /* The list is not empty. `avoid` (may be NULL) is only compared, and taken only if there is no other. */
 struct rpc_choice rpc_balancer_choose(struct rpc_balancer *b, enum rpc_way way,
                                       const struct rpc_endpoint *avoid, uint64_t now_ns);
-/* Chooses the endpoint of `before` again, so that calls which leave together can share a bundle.
+/* Chooses the endpoint of `before` again, so that calls which leave together can share a line.
  * `n_before` of them have it. False if it is not quick or healthy enough for one more. */
 bool rpc_balancer_follow(const struct rpc_choice *before, size_t n_before, uint64_t now_ns,
                          struct rpc_choice *ret_choice);

@@ -28,9 +28,7 @@ static void timer_arm(struct chassis_timer *timer, uint64_t due_ns)
         return;
     }
     atomic_store(&env.next_ns, due_ns);
-    if (rpc_client_on_queue()) {
-        rpc_queue_recall(env.queue); /* a caller may have it */
-    } else {
+    if (!rpc_client_on_queue()) {
         rpc_queue_wake(env.queue);
     }
 }
@@ -164,6 +162,50 @@ bool rpc_client_on_queue(void)
     return env.queue != NULL && rpc_queue_current() == env.queue;
 }
 
+/* ---- lines ---- */
+
+const struct rpc_lines *rpc_lines;
+
+/* The channel's own connection may have been idle, and then has not noticed that the machine at its end
+ * is gone. The next attempt would be lost on it too. */
+static void on_line_lost(void *channel)
+{
+    rpc_client_transport->reconnect(channel);
+}
+
+static struct rpc_line_pool *open_lines(struct rpc_transport_channel *channel,
+                                        const struct rpc_channel_options *o)
+{
+    char agent[128];
+    if (rpc_lines == NULL || rpc_client_transport->name_agent == NULL ||
+        !rpc_client_transport->name_agent(agent, sizeof agent)) {
+        return NULL;
+    }
+    return rpc_lines->pool_new(&(struct rpc_line_pool_options){o, agent, on_line_lost, channel});
+}
+
+void rpc_channel_note_offer(struct rpc_channel *channel, struct rpc_transport_call *call)
+{
+    if (channel->lines != NULL && rpc_client_transport->has_offer(call)) {
+        struct host_port address = {0};
+        (void)rpc_client_transport->peer(call, &address);
+        rpc_lines->accept_offer(channel->lines, &address);
+    }
+}
+
+bool rpc_channel_has_lines(struct rpc_channel *channel)
+{
+    if (channel->lines == NULL || !rpc_lines->has_offer(channel->lines)) {
+        return false;
+    }
+    if (!rpc_client_transport->is_connected(channel->channel)) {
+        rpc_lines->forget_offer(
+            channel->lines); /* the next connection may lead to another server */
+        return false;
+    }
+    return true;
+}
+
 /* ---- channels ---- */
 
 struct rpc_channel *rpc_channel_acquire(const struct rpc_channel_options *o)
@@ -182,6 +224,7 @@ struct rpc_channel *rpc_channel_acquire(const struct rpc_channel_options *o)
         c = chassis_base_zalloc(sizeof *c);
         c->key = chassis_base_strdup((const char *)key.data);
         c->channel = rpc_client_transport->channel_new(env.queue->poller, o);
+        c->lines = open_lines(c->channel, o);
         c->next = env.channels;
         env.channels = c;
     }
@@ -204,6 +247,9 @@ void rpc_channel_release(struct rpc_channel *channel)
     }
     pthread_mutex_unlock(&env.lock);
     if (last) {
+        if (channel->lines != NULL) {
+            rpc_lines->pool_free(channel->lines);
+        }
         rpc_client_transport->channel_free(channel->channel);
         free(channel->key);
         free(channel);

@@ -8,11 +8,13 @@
 
 #include "os/timers.h"
 #include "rpc/blocking.h"
+#include "rpc/client/lines.h"
 #include "rpc/client/queue.h"
 
 struct rpc_channel {
     struct rpc_channel *next;
     struct rpc_transport_channel *channel;
+    struct rpc_line_pool *lines; /* may be NULL */
     char *key;
     unsigned refs;
 };
@@ -33,5 +35,9 @@ void rpc_timer_stop(struct chassis_timer *timer);
 
 struct rpc_channel *rpc_channel_acquire(const struct rpc_channel_options *options);
 void rpc_channel_release(struct rpc_channel *channel);
+/* Learns from the head of an answer whether the server offers lines. */
+void rpc_channel_note_offer(struct rpc_channel *channel, struct rpc_transport_call *call);
+/* Whether it has, and the connection that brought the offer lasts. */
+bool rpc_channel_has_lines(struct rpc_channel *channel);
 
 #endif

@@ -13,6 +13,7 @@
 #include "base/fault.h"
 #include "base/host_port.h"
 #include "base/unix_address.h"
+#include "os/fibers.h"
 #include "os/os.h"
 #include "rpc/access/access.h"
 #include "rpc/client/policies.h"
@@ -555,7 +556,9 @@ void chassis_client_free(struct chassis_client *client)
     pthread_mutex_lock(&client->lock);
     client->closed = true;
     chassis_list_foreach (it, &client->active) {
-        rpc_client_op_close(chassis_list_entry(it, struct rpc_client_op, link));
+        struct rpc_client_op *op = chassis_list_entry(it, struct rpc_client_op, link);
+        wait = wait && !(op->of_fiber && os_fibers_exist()); /* that call may need this thread */
+        rpc_client_op_close(op);
     }
     while (wait ? client->refs > 1 : client->own_refs != 0 && !rpc_client_on_queue()) {
         pthread_cond_wait(&client->changed, &client->lock);

@@ -7,9 +7,6 @@
 #include "os/os.h"
 #include "proto/check.h"
 #include "proto/message.h"
-#include "rpc/bundle.h"
-
-enum { COPY_BYTES_MAX = 4096 };
 
 static struct chassis_client *client_of(const struct rpc_unary *u)
 {
@@ -50,6 +47,23 @@ static void call_back(struct chassis_task *task)
     unary_unref(u);
 }
 
+/* Counts the end of a blocking call. `reader` is NULL on the queue. */
+static void wake_caller(struct rpc_wait_group *group, struct rpc_reader *reader, bool has_company)
+{
+    struct rpc_queue *queue = rpc_client_env_queue();
+    if (reader == NULL) {
+        queue->more_may_end = has_company;
+    }
+    if (atomic_fetch_sub(&group->pending, 1) != 1) {
+        return;
+    }
+    if (group->fiber != NULL) {
+        os_fiber_wake(group->fiber);
+    } else {
+        os_unpark(&group->parker, reader != NULL ? &reader->wakeups : &queue->callers);
+    }
+}
+
 static void finish(struct rpc_lane *lane, int code, const char *text)
 {
     struct rpc_unary *u = lane->u;
@@ -61,20 +75,16 @@ static void finish(struct rpc_lane *lane, int code, const char *text)
         rpc_log_failure(&u->out, &lane->received.reply);
     }
     rpc_outgoing_end(&u->out, code, lane->received.reply.details);
-    struct rpc_queue *queue = rpc_client_env_queue();
-    rpc_queue_call_ends(queue, u->waiter != NULL);
     if (u->window != NULL) {
         rpc_window_note_end(u->window, !lane->received.reply.not_run);
     }
     if (u->waiter != NULL) {
-        if (atomic_fetch_sub(&u->waiter->pending, 1) == 1) {
-            os_unpark(&u->waiter->parker, &queue->callers);
-        }
+        wake_caller(u->waiter, lane->reader, u->has_company);
     } else if (executor != NULL) {
         u->task.run = call_back;
         chassis_post(executor, &u->task);
     } else {
-        os_wake_all(&queue->callers); /* they do not wait for the user's code */
+        os_wake_all(&rpc_client_env_queue()->callers); /* they do not wait for the user's code */
         call_back(&u->task);
     }
 }
@@ -83,8 +93,8 @@ static void succeed(struct rpc_lane *lane)
 {
     struct rpc_unary *u = lane->u;
     struct chassis_reply *reply = &lane->received.reply;
-    if (!rpc_client_transport->message(lane->received.call,
-                                       &reply->encoded)) { /* the code that gRPC specifies */
+    if (!lane->received.transport->message(lane->received.call,
+                                           &reply->encoded)) { /* the code that gRPC specifies */
         finish(lane, CHASSIS_UNIMPLEMENTED, "the server sent status OK without a message");
         return;
     }
@@ -99,11 +109,6 @@ static void succeed(struct rpc_lane *lane)
             return;
         }
         reply->message = message;
-    }
-    /* The thread that has made the transport's call frees it, as in rpc_unary_collect. */
-    if (u->sent_by_queue && reply->encoded.len <= COPY_BYTES_MAX) {
-        reply->encoded = chassis_arena_copy(&u->arena, reply->encoded);
-        rpc_received_clear(&lane->received);
     }
     finish(lane, 0, "");
 }
@@ -192,7 +197,8 @@ static void on_attempt_over(struct rpc_lane *lane)
 /* ---- beginning an attempt ---- */
 
 /* The lane has its endpoint. Under the client's lock. */
-static void lane_open(struct rpc_lane *lane, enum rpc_attempt_kind kind, uint64_t due_ns)
+static void lane_open(struct rpc_lane *lane, enum rpc_attempt_kind kind, struct rpc_reader *reader,
+                      uint64_t due_ns)
 {
     struct rpc_unary *u = lane->u;
     lane->attempt.kind = kind;
@@ -201,8 +207,7 @@ static void lane_open(struct rpc_lane *lane, enum rpc_attempt_kind kind, uint64_
     const struct chassis_client *client = client_of(u);
     bool has_other =
         kind == RPC_HEDGE || (client->balancer.n > 1 && u->attempts < client->attempts_max);
-    lane->received.call = rpc_client_op_call(&lane->op, lane->attempt.choice.endpoint->channel,
-                                             u->out.path, due_ns, has_other);
+    rpc_lane_open(lane, reader, due_ns, has_other);
 }
 
 /* When the main lane's timer is due, and why. Under the client's lock. */
@@ -278,8 +283,8 @@ bool rpc_unary_open_attempt(struct rpc_unary *u, const struct rpc_batch *batch)
     }
     if (rc == 0) {
         u->attempt_ns = now_ns;
-        lane->op.in_company = (batch != NULL ? batch->n_expected : 1) >= rpc_bundle_calls_min;
-        lane_open(lane, u->attempts == 0 ? RPC_FIRST_ATTEMPT : RPC_RETRY, set_alarm(u, now_ns));
+        lane_open(lane, u->attempts == 0 ? RPC_FIRST_ATTEMPT : RPC_RETRY,
+                  batch != NULL ? batch->reader : NULL, set_alarm(u, now_ns));
     }
     bool wait = rc == CHASSIS_BUSY;
     if (wait) {
@@ -297,7 +302,7 @@ bool rpc_unary_open_attempt(struct rpc_unary *u, const struct rpc_batch *batch)
 static void send_attempt(struct rpc_unary *u)
 {
     if (rpc_unary_open_attempt(u, NULL)) {
-        rpc_lanes_send(&(struct rpc_lane *){&u->main}, 1);
+        rpc_lane_send(&u->main);
     }
 }
 
@@ -357,7 +362,7 @@ static bool hedge_open(struct rpc_unary *u, uint64_t now_ns)
     lane->op.timer.run = on_hedge_timer;
     u->main.op.beside = &lane->op;
     rpc_client_pick(client, RPC_BY_COST, slow, now_ns, &lane->attempt.choice, NULL);
-    lane_open(lane, RPC_HEDGE, u->out.deadline_ns);
+    lane_open(lane, RPC_HEDGE, NULL, u->out.deadline_ns);
     return true;
 }
 
@@ -368,8 +373,8 @@ static void give_up(struct rpc_lane *lane, uint64_t now_ns)
     lane->given_up =
         rpc_client_op_may_reset(&lane->op) && rpc_budget_take(&lane->op.client->retries, now_ns);
     if (lane->given_up) {
-        rpc_client_transport->cancel(lane->op.call, CHASSIS_UNAVAILABLE,
-                                     "the server does not answer");
+        lane->op.transport->cancel(lane->op.call, CHASSIS_UNAVAILABLE,
+                                   "the server does not answer");
     }
 }
 
@@ -394,7 +399,7 @@ static bool alarm_rang(struct rpc_unary *u)
     if (hedged) {
         u->hedge_headers = rpc_headers_copy(&u->out.headers, &u->arena);
         rpc_attempt_begin(&u->out, &u->hedge->attempt, &u->hedge_headers);
-        rpc_lanes_send(&u->hedge, 1);
+        rpc_lane_send(u->hedge);
     }
     return alarm != ALARM_NONE;
 }
@@ -464,7 +469,7 @@ struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rp
     u->data = data;
     chassis_arena_init(&u->arena, u->first, FIRST_BYTES, 64UL << 20);
     rpc_lane_init(&u->main, u, on_attempt_over);
-    rpc_queue_call_begins(rpc_client_env_queue(), r->waiter != NULL);
+    u->main.op.of_fiber = r->waiter != NULL && os_is_on_fiber();
     rpc_client_enter(client, &u->main.op, on_timer);
     if (options != NULL && options->ret_id != NULL) {
         *options->ret_id = u->main.op.id;

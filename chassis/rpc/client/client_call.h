@@ -7,17 +7,25 @@
  * stuck in their connections, an empty lane decides it.
  *
  * Invariants: the callback does not wait for a cancelled lane, and that lane no longer uses the arena.
- * Threads: the first attempt may begin on the caller's thread. All else runs on the queue, which a
- * blocking caller may borrow.
+ * Threads: the first attempt may begin on the caller's thread. If that attempt succeeds on a line, the
+ * line's reader ends the call. All else runs on the queue.
  */
 #ifndef CHASSIS_RPC_CLIENT_CALL_H
 #define CHASSIS_RPC_CLIENT_CALL_H
 
 #include "base/dead_stack.h"
+#include "os/fibers.h"
 #include "rpc/client/outgoing.h"
 #include "rpc/client/window.h"
 
-enum { RPC_LANES_MAX = 32 }; /* that are sent together */
+enum { RPC_BATCH_MAX = 32 };
+
+/* The lines that a thread has borrowed, and the attempts on them. */
+struct rpc_reader {
+    struct rpc_line_set lines;
+    struct chassis_list lanes;
+    struct os_wakeups wakeups; /* the callers whose calls it has ended */
+};
 
 /* What a lane's timer means when it is due before the deadline. */
 enum lane_alarm { ALARM_NONE, ALARM_SILENT, ALARM_HEDGE };
@@ -33,6 +41,8 @@ struct rpc_lane {
     size_t stuck_bytes; /* its part of its endpoint's */
     bool given_up;      /* for silence; the retry is paid for */
     struct rpc_received received;
+    struct rpc_reader *reader; /* while it is on a line, and while that thread ends the call */
+    struct chassis_list of_reader;
 };
 
 enum rpc_repeatable {
@@ -46,6 +56,8 @@ struct rpc_wait_group {
     atomic_size_t pending;
     bool is_fanout;
     struct os_parker parker;
+    struct rpc_reader reader;
+    struct os_fiber *fiber; /* that waits, in place of a thread with the two above; NULL = none */
 };
 
 struct rpc_unary {
@@ -68,7 +80,7 @@ struct rpc_unary {
     bool failed;          /* with `error`, before an attempt could be started */
     bool throttled;       /* that was the reason */
     bool is_returned;     /* it waits in its window, after a refusal */
-    bool sent_by_queue;   /* its first attempt went through the outbox */
+    bool has_company;     /* its first attempt has left with those of other callers */
     chassis_reply_cb done;
     void *data;
     struct chassis_arena arena;
@@ -95,20 +107,20 @@ int rpc_request_check(const void *message, struct dead_stack dead, const char *p
 struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rpc_request *request,
                                   const struct chassis_call_options *options, chassis_reply_cb done,
                                   void *data);
-/* Attempts that are opened, and about to be sent together. */
+/* Attempts on the lines of one reader that are about to be written together. */
 struct rpc_batch {
-    struct rpc_lane *lanes[RPC_LANES_MAX];
+    struct rpc_reader *reader;
+    struct rpc_lane *lanes[RPC_BATCH_MAX]; /* the latest of them */
     size_t n;
-    size_t n_expected; /* with those that are yet to be opened */
 };
-/* Chooses the endpoint of the main lane, which will join `batch` (NULL = it goes alone).
+/* Chooses the endpoint of the main lane, and a line if `batch` is given and there is one.
  * False: the call waits or fails instead, and may be over. */
 bool rpc_unary_open_attempt(struct rpc_unary *u, const struct rpc_batch *batch);
 /* After the wait: runs `done` on this thread, and frees the call. */
 void rpc_unary_collect(struct rpc_unary *u);
 
 void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u, void (*on_over)(struct rpc_lane *));
-/* Gives the lane the endpoint of its client's latest call in the batch, if they can share a bundle.
+/* Gives the lane the endpoint of its client's latest call in the batch, if they can share a line.
  * False: the balancer must choose. Under the client's lock. */
 bool rpc_lane_follow_batch(struct rpc_lane *own, const struct rpc_batch *batch, uint64_t now_ns);
 /* Counts the memory of an attempt that its caller leaves in a full connection, or ends that count. */
@@ -116,9 +128,16 @@ void rpc_lane_count_stuck(struct rpc_lane *lane, bool is_stuck);
 /* Replaces the chosen endpoint if too much is stuck there. Fails, and leaves the lane without one, if
  * no other has room. Under the client's lock. */
 int rpc_lane_find_room(struct rpc_lane *lane, struct chassis_error *err);
-/* Sends the opened attempts of one channel, and asks for their answers. The calls may be over when
- * it returns. */
-void rpc_lanes_send(struct rpc_lane *const *lanes, size_t n);
+/* Makes the call of an attempt that has its endpoint: on a line of `reader` (may be NULL) if it can.
+ * The rest is as for rpc_client_op_call. */
+void rpc_lane_open(struct rpc_lane *lane, struct rpc_reader *reader, uint64_t due_ns,
+                   bool has_other);
+bool rpc_lane_is_on_line(const struct rpc_lane *lane);
+/* Sends an opened attempt, and asks for its answer. The call may be over when it returns. */
+void rpc_lane_send(struct rpc_lane *lane);
+/* The same for one on a line. It leaves when the reader flushes. */
+void rpc_lane_send_on_line(struct rpc_lane *lane, struct rpc_reader *reader);
+void rpc_reader_init(struct rpc_reader *reader);
 
 /* Starts the timer of the next attempt. False: there is to be none. */
 bool rpc_lane_schedule_retry(struct rpc_lane *lane, const struct rpc_result *result);

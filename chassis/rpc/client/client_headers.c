@@ -8,7 +8,6 @@
 #include "metrics/trace.h"
 #include "os/os.h"
 #include "rpc/access/access.h"
-#include "rpc/bundle.h"
 #include "rpc/call_impl.h"
 #include "rpc/client/outgoing.h"
 
@@ -101,10 +100,12 @@ static void add_checked(const struct chassis_client *client, const char *key,
  * on all headers of its request. */
 static bool belongs_to_transport(const char *key)
 {
-    static const char *const keys[] = {
-        "connection",  "content-length",      "keep-alive",     "proxy-connection",
-        "te",          "transfer-encoding",   "upgrade",        "grpc-encoding",
-        "grpc-status", "grpclb_client_stats", RPC_BUNDLE_HEADER};
+    static const char *const keys[] = {"connection",   "content-length",
+                                       "keep-alive",   "proxy-connection",
+                                       "te",           "transfer-encoding",
+                                       "upgrade",      "grpc-encoding",
+                                       "grpc-status",  "grpclb_client_stats",
+                                       "draft-bundles"}; /* a server of 0.9.0 would take what follows the last for several calls */
     for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
         if (strcmp(key, keys[i]) == 0) {
             return true;

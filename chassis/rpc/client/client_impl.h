@@ -102,16 +102,17 @@ struct rpc_client_op {
     uint64_t due_ns;   /* when `timer` is due for `call`, apart from `leave_ns` */
     uint64_t leave_ns; /* when `call` stops waiting for a connection; UINT64_MAX = never */
     struct rpc_transport_call *call; /* NULL while none is under way */
-    struct rpc_channel *channel;     /* of `call` */
-    int ending;                      /* the status to end with; 0 = none */
-    bool sent;                       /* the headers went out */
-    bool awaited;                    /* its caller goes on soon after `ending` */
-    bool in_company; /* its next attempt leaves with others, so it may join a bundle */
+    struct rpc_channel *channel;     /* of `call`, like the next */
+    const struct rpc_client_transport *transport;
+    int ending;      /* the status to end with; 0 = none */
+    bool sent;       /* the headers went out */
+    bool awaited;    /* its caller goes on soon after `ending` */
     bool winding_up; /* `timer` is due when that caller has waited long enough */
     bool kept;       /* an ended stream, not yet released */
     bool cancelled;  /* the client is being freed */
     bool moved;      /* `call` was ended because its node is lost */
     bool of_session; /* it is opened again when it is ended */
+    bool of_fiber;   /* its caller is one; constant */
     bool unresolved; /* waits for the resolver's first result */
 };
 
@@ -128,7 +129,8 @@ enum { RPC_METADATA_BYTES = 16 << 10 };
 
 /* Headers and status of an attempt as the transport reports them, and the reply that shows them. */
 struct rpc_received {
-    struct rpc_transport_call *call; /* owned; NULL = none */
+    struct rpc_transport_call *call;              /* owned; NULL = none */
+    const struct rpc_client_transport *transport; /* of `call` */
     bool unsent; /* the first send failed: a stream's headers, or the whole of a unary request */
     struct chassis_arena *arena;
     struct chassis_reply reply;
@@ -138,10 +140,9 @@ enum rpc_pushback { RPC_PUSHBACK_NONE, RPC_PUSHBACK_WAIT, RPC_PUSHBACK_NEVER };
 struct rpc_result {
     int code; /* a chassis status */
     enum rpc_verdict verdict;
-    bool never_run;  /* may be sent again whatever the method */
-    bool unbundled;  /* only its bundle was refused, so sending it again counts as no retry */
-    bool too_large;  /* gRPC has refused a message for its size */
-    bool broken_off; /* by the other side without a status of its own */
+    bool never_run;             /* may be sent again whatever the method */
+    bool too_large;             /* gRPC has refused a message for its size */
+    bool broken_off;            /* by the other side without a status of its own */
     enum rpc_pushback pushback; /* what the server says about a retry (gRPC's proposal A6) */
     uint64_t pushback_ms;
     bool handshake_failed; /* a server accepted the connection, but no call could be sent */
@@ -189,6 +190,9 @@ int rpc_client_wait_resolved(struct chassis_client *client, struct rpc_client_op
  * another endpoint could be tried, so a connection is not waited for long. Under the client's lock. */
 struct rpc_transport_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
                                               const char *path, uint64_t due_ns, bool has_other);
+/* The same for a call that was made on a line. */
+void rpc_client_op_call_on_line(struct rpc_client_op *op, struct rpc_channel *channel,
+                                struct rpc_transport_call *call, uint64_t due_ns);
 /* Sets the timer of the call under way anew. Under the client's lock. */
 void rpc_client_op_set_due(struct rpc_client_op *op, uint64_t due_ns);
 /* The call's headers were sent. */
@@ -218,7 +222,11 @@ enum rpc_wind_up rpc_client_op_check_wind_up(struct rpc_client_op *op, bool hand
 bool rpc_client_op_connect_due(struct rpc_client_op *op);
 /* Call next. True if the timer belonged to a running call. */
 bool rpc_client_op_due(struct rpc_client_op *op);
-/* The transport is done with the call. `kept`: it is a stream. Returns `ending`. On the queue. */
+/* Takes a call that is over from the queue, so that this thread may end it. False if it is being ended
+ * here, or has a hedge: its timer is then stopped, and the queue must end it. */
+bool rpc_client_op_claim(struct rpc_client_op *op);
+/* The transport is done with the call. `kept`: it is a stream. Returns `ending`. On the queue, or after
+ * a claim. */
 int rpc_client_op_over(struct rpc_client_op *op, bool kept);
 void rpc_client_unref(struct chassis_client *client);
 /* For a reference that is counted in `own_refs`. */

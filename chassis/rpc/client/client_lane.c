@@ -1,8 +1,8 @@
-/* Attempts of unary calls on the wire: one, or several in a bundle or a packet. */
+/* Attempts of unary calls on the wire: by the transport, or on a line. */
 #include "rpc/client/client_call.h"
 
+#include "base/assert.h"
 #include "os/os.h"
-#include "rpc/bundle.h"
 
 enum {
     STUCK_BYTES_MAX = 16 << 20, /* at one endpoint */
@@ -31,7 +31,7 @@ bool rpc_lane_follow_batch(struct rpc_lane *own, const struct rpc_batch *batch, 
         n_there +=
             latest != NULL && lane->attempt.choice.endpoint == latest->attempt.choice.endpoint;
     }
-    if (latest == NULL || !latest->op.in_company ||
+    if (latest == NULL ||
         !rpc_balancer_follow(&latest->attempt.choice, n_there, now_ns, &own->attempt.choice)) {
         return false;
     }
@@ -99,68 +99,91 @@ static void on_sent(struct rpc_tag *tag, bool ok)
 static void on_received(struct rpc_tag *tag, bool ok)
 {
     struct rpc_lane *lane = chassis_container_of(tag, struct rpc_lane, tag);
-    if (rpc_client_transport->note_offer != NULL) {
-        rpc_client_transport->note_offer(lane->received.call);
+    if (!rpc_lane_is_on_line(lane)) {
+        rpc_channel_note_offer(lane->op.channel, lane->received.call);
     }
     part_over(lane);
 }
 
-/* The send has a tag of its own, so that we learn when the headers left. That is usually at once. */
-static struct rpc_unary_send prepare_send(struct rpc_lane *lane)
+static struct rpc_send describe_request(const struct rpc_lane *lane)
 {
-    struct rpc_unary *u = lane->u;
+    const struct rpc_unary *u = lane->u;
     const struct rpc_headers *headers = lane == &u->main ? &u->out.headers : &u->hedge_headers;
-    const struct rpc_unary_send s = {
-        .call = lane->received.call,
-        .send = {.headers = headers->items,
-                 .n_headers = headers->n,
-                 .message = u->request,
-                 .last = true},
-        .sent = &lane->send_tag,
-        .received = &lane->tag,
-    };
+    return (struct rpc_send){
+        .headers = headers->items, .n_headers = headers->n, .message = u->request, .last = true};
+}
+
+void rpc_lane_open(struct rpc_lane *lane, struct rpc_reader *reader, uint64_t due_ns,
+                   bool has_other)
+{
+    struct rpc_channel *channel = lane->attempt.choice.endpoint->channel;
+    const struct chassis_outgoing *out = &lane->u->out;
+    struct rpc_transport_call *call =
+        reader != NULL && lane->attempt.kind == RPC_FIRST_ATTEMPT && rpc_channel_has_lines(channel)
+            ? rpc_lines->call_new(channel->lines, &reader->lines, out->headers.items,
+                                  out->headers.n)
+            : NULL;
+    if (call != NULL) {
+        rpc_client_op_call_on_line(&lane->op, channel, call, due_ns);
+    } else {
+        call = rpc_client_op_call(&lane->op, channel, out->path, due_ns, has_other);
+    }
+    lane->received.call = call;
+    lane->received.transport = lane->op.transport;
+}
+
+/* The send has a tag of its own, so that we learn when the headers left. That is usually at once. */
+void rpc_lane_send(struct rpc_lane *lane)
+{
+    const struct rpc_send send = describe_request(lane);
+    struct rpc_transport_call *call = lane->received.call;
+    bool ok;
     atomic_store(&lane->parts, 2);
     rpc_tag_set(&lane->send_tag, on_sent);
+    if (rpc_client_transport->send(call, &send, &lane->send_tag, &ok)) {
+        on_sent(&lane->send_tag, ok);
+    }
+    rpc_tag_set(&lane->tag, on_received); /* hands the lane over */
+    rpc_client_transport->receive(call, RPC_HEADERS | RPC_MESSAGE | RPC_STATUS, &lane->tag);
+}
+
+/* ---- on a line ---- */
+
+bool rpc_lane_is_on_line(const struct rpc_lane *lane)
+{
+    return lane->received.transport != rpc_client_transport;
+}
+
+/* The reader ends a call that has succeeded. Retries, hedges and windows belong to the queue. */
+static void on_over_on_line(void *owner, bool unsent)
+{
+    struct rpc_lane *lane = owner;
+    chassis_list_remove(&lane->of_reader);
+    lane->received.unsent = unsent;
+    if (lane->received.transport->status(lane->received.call).code == 0 &&
+        lane->u->window == NULL && rpc_client_op_claim(&lane->op)) {
+        part_over(lane);
+        return;
+    }
+    lane->reader = NULL;
     rpc_tag_set(&lane->tag, on_received);
-    return s;
+    rpc_client_transport->post(rpc_client_env_queue()->poller, &lane->tag);
 }
 
-/* No call can end before it asks for its answer, so the channel lasts until then. */
-static void send_plain(const struct rpc_unary_send *calls, size_t n, struct rpc_channel *channel)
+void rpc_reader_init(struct rpc_reader *reader)
 {
-    const struct rpc_client_transport *transport = rpc_client_transport;
-    int cork = n > 1 && transport->cork != NULL ? transport->cork(channel->channel) : -1;
-    for (size_t i = 0; i < n; i++) {
-        bool ok;
-        if (transport->send(calls[i].call, &calls[i].send, calls[i].sent, &ok)) {
-            on_sent(calls[i].sent, ok);
-        }
-    }
-    if (cork >= 0) {
-        transport->uncork(cork);
-    }
-    for (size_t i = 0; i < n; i++) {
-        rpc_tag_set(calls[i].received, on_received); /* hands the lane over */
-        transport->receive(calls[i].call, RPC_HEADERS | RPC_MESSAGE | RPC_STATUS,
-                           calls[i].received);
-    }
+    *reader = (struct rpc_reader){.lines.on_over = on_over_on_line};
+    chassis_list_init(&reader->lanes);
 }
 
-void rpc_lanes_send(struct rpc_lane *const *lanes, size_t n)
+void rpc_lane_send_on_line(struct rpc_lane *lane, struct rpc_reader *reader)
 {
-    struct rpc_channel *channel = lanes[0]->op.channel;
-    struct rpc_unary_send calls[RPC_LANES_MAX];
-    size_t n_deferred = 0, n_plain = 0;
-    for (size_t i = 0; i < n; i++) {
-        n_deferred += lanes[i]->op.in_company;
-        calls[i] = prepare_send(lanes[i]);
-    }
-    uint32_t bundled =
-        n_deferred >= rpc_bundle_calls_min ? rpc_client_transport->send_bundle(calls, n) : 0;
-    for (size_t i = 0; i < n; i++) {
-        if ((bundled & 1U << i) == 0) {
-            calls[n_plain++] = calls[i];
-        }
-    }
-    send_plain(calls, n_plain, channel);
+    const struct chassis_outgoing *out = &lane->u->out;
+    CHASSIS_ASSERT(lane->reader == NULL);
+    lane->reader = reader;
+    chassis_list_append(&reader->lanes, &lane->of_reader);
+    atomic_store(&lane->parts, 1);
+    rpc_lines->send(
+        lane->received.call,
+        &(struct rpc_line_request){out->path, describe_request(lane), out->deadline_ns, lane});
 }

@@ -65,8 +65,7 @@ int rpc_client_wait_resolved(struct chassis_client *client, struct rpc_client_op
 
 static void end_now(struct rpc_client_op *op)
 {
-    rpc_queue_recall(rpc_client_env_queue());
-    rpc_client_transport->cancel(op->call, op->ending, rpc_ending_text(op->ending));
+    op->transport->cancel(op->call, op->ending, rpc_ending_text(op->ending));
 }
 
 /* Without a connection the headers are not on their way. */
@@ -100,8 +99,8 @@ void rpc_client_op_move(struct rpc_client_op *op)
 {
     if (op->ending == 0 && !op->moved) {
         op->moved = true;
-        rpc_client_transport->cancel(op->call, CHASSIS_UNAVAILABLE,
-                                     "its cluster has lost this node, or has a new leader");
+        op->transport->cancel(op->call, CHASSIS_UNAVAILABLE,
+                              "its cluster has lost this node, or has a new leader");
     }
 }
 
@@ -143,14 +142,9 @@ void rpc_client_op_set_due(struct rpc_client_op *op, uint64_t due_ns)
 struct rpc_transport_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
                                               const char *path, uint64_t due_ns, bool has_other)
 {
-    const struct rpc_client_transport *transport = rpc_client_transport;
     uint64_t connecting_ns = 0;
-    bool defers = op->in_company && transport->defer_call != NULL;
-    op->call = defers ? transport->defer_call(channel->channel, path) : NULL;
-    op->in_company = op->call != NULL;
-    if (op->call == NULL) {
-        op->call = transport->call_new(channel->channel, path, &connecting_ns);
-    }
+    op->transport = rpc_client_transport;
+    op->call = op->transport->call_new(channel->channel, path, &connecting_ns);
     op->channel = channel;
     op->sent = op->moved = false;
     op->leave_ns = has_other && connecting_ns != 0 ? connecting_ns + CONNECT_MS * CHASSIS_NS_PER_MS
@@ -158,6 +152,19 @@ struct rpc_transport_call *rpc_client_op_call(struct rpc_client_op *op, struct r
     rpc_client_op_set_due(op, due_ns);
     // cppcheck-suppress returnDanglingLifetime ; the call keeps no pointer to connecting_ns
     return op->call;
+}
+
+/* A line has its connection, and can reset a call at any time. */
+void rpc_client_op_call_on_line(struct rpc_client_op *op, struct rpc_channel *channel,
+                                struct rpc_transport_call *call, uint64_t due_ns)
+{
+    op->transport = &rpc_lines->calls;
+    op->call = call;
+    op->channel = channel;
+    op->sent = true;
+    op->moved = false;
+    op->leave_ns = UINT64_MAX;
+    rpc_client_op_set_due(op, due_ns);
 }
 
 /* Ends a call that still has no connection, so that another endpoint is tried. The channel goes on
@@ -239,10 +246,22 @@ bool rpc_client_op_due(struct rpc_client_op *op)
     return under_way;
 }
 
+bool rpc_client_op_claim(struct rpc_client_op *op)
+{
+    rpc_timer_stop(&op->timer);
+    pthread_mutex_lock(&op->client->lock);
+    bool is_claimed = op->ending == 0 && op->beside == NULL;
+    if (is_claimed) {
+        op->call = NULL; /* so nothing starts the timer again */
+    }
+    pthread_mutex_unlock(&op->client->lock);
+    return is_claimed;
+}
+
 int rpc_client_op_over(struct rpc_client_op *op, bool kept)
 {
     pthread_mutex_lock(&op->client->lock);
-    rpc_timer_stop(&op->timer); /* on the queue: does not wait */
+    rpc_timer_stop(&op->timer); /* it is not running, or on this thread */
     op->call = NULL;
     op->winding_up = false;
     op->kept = kept;

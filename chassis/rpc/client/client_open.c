@@ -176,7 +176,6 @@ static int stream_open(struct chassis_client *client, struct rpc_endpoint *own,
     pthread_mutex_init(&s->lock, NULL);
     chassis_arena_init(&s->arena, s->first_block, sizeof s->first_block, 64UL << 20);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);
-    rpc_queue_recall(rpc_client_env_queue());
     rpc_client_enter(client, &s->op, on_timer);
     if (own != NULL) {
         pthread_mutex_lock(&client->lock);

@@ -8,8 +8,7 @@
 static bool header_at(const struct rpc_received *r, enum rpc_part part, size_t at,
                       struct chassis_view *ret_key, struct chassis_view *ret_value)
 {
-    return r->call != NULL &&
-           rpc_client_transport->header_at(r->call, part, at, ret_key, ret_value);
+    return r->call != NULL && r->transport->header_at(r->call, part, at, ret_key, ret_value);
 }
 
 static struct chassis_view metadata_view(const struct rpc_received *r, enum rpc_part part,
@@ -46,7 +45,7 @@ static const struct chassis_pair *metadata_pairs(const struct rpc_received *r, e
 
 static struct rpc_status status_of(const struct rpc_received *r)
 {
-    return r->call != NULL ? rpc_client_transport->status(r->call)
+    return r->call != NULL ? r->transport->status(r->call)
                            : (struct rpc_status){.text = chassis_view_str("")};
 }
 
@@ -78,6 +77,7 @@ static const struct chassis_pair *all_trailers(const struct chassis_reply *reply
 void rpc_received_init(struct rpc_received *r, struct chassis_arena *arena)
 {
     r->arena = arena;
+    r->transport = rpc_client_transport;
     r->reply = (struct chassis_reply){.endpoint = "",
                                       .trailer = reply_trailer,
                                       .all_headers = all_headers,
@@ -87,7 +87,7 @@ void rpc_received_init(struct rpc_received *r, struct chassis_arena *arena)
 void rpc_received_clear(struct rpc_received *r)
 {
     if (r->call != NULL) {
-        rpc_client_transport->call_free(r->call);
+        r->transport->call_free(r->call);
     }
     r->call = NULL;
     r->unsent = false;
@@ -155,11 +155,6 @@ struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancell
     struct rpc_status status = status_of(r);
     struct rpc_result result = {.code = status.code};
     if (result.code == 0) {
-        return result;
-    }
-    if (status.origin == RPC_UNBUNDLED) { /* it says nothing about the endpoint */
-        result.verdict = RPC_CANCELLED;
-        result.never_run = result.unbundled = true;
         return result;
     }
     bool bare = status.origin != RPC_ANSWERED;

@@ -52,16 +52,15 @@ bool rpc_lane_schedule_retry(struct rpc_lane *lane, const struct rpc_result *res
         rpc_retry_delay_ns(u->attempts + 1, chassis_prng_unit(&client->balancer.prng));
     if (result->pushback == RPC_PUSHBACK_WAIT) {
         delay_ns = result->pushback_ms * CHASSIS_NS_PER_MS;
-    } else if (result->unbundled || (other && u->attempts == 1)) {
+    } else if (other && u->attempts == 1) {
         delay_ns = 0; /* the first retry goes to another endpoint: nothing to wait for */
     } else if (result->code == CHASSIS_UNAVAILABLE && CHASSIS_FAULT("rpc.client.retry.late")) {
         delay_ns = 3600 * CHASSIS_NS_PER_S;
     }
-    u->excused += result->unbundled;
     bool wanted = is_worth_a_retry(u, result, other) && u->main.op.ending == 0 &&
                   now_ns + delay_ns < u->out.deadline_ns;
-    bool paid = wanted && (result->unbundled || lane->given_up || lane->op.moved ||
-                           is_free(u, result, now_ns) || rpc_budget_take(&client->retries, now_ns));
+    bool paid = wanted && (lane->given_up || lane->op.moved || is_free(u, result, now_ns) ||
+                           rpc_budget_take(&client->retries, now_ns));
     if (paid) {
         rpc_timer_start(&u->main.op.timer, now_ns + delay_ns);
     }

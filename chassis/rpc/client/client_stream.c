@@ -288,7 +288,6 @@ void rpc_stream_on_read(struct rpc_tag *tag, bool ok)
 static void read_start(struct chassis_client_stream *s)
 {
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
-    rpc_queue_recall(rpc_client_env_queue());
     rpc_client_transport->receive(s->received.call, RPC_MESSAGE, &s->read_tag);
 }
 
@@ -363,7 +362,6 @@ static void sent(struct chassis_client_stream *s, bool ok)
 static void send_next(struct chassis_client_stream *s)
 {
     bool ok = false, here = rpc_stream_executor(s) != NULL;
-    rpc_queue_recall(rpc_client_env_queue());
     while (send_is_due(s)) {
         const struct rpc_send send = send_take(s);
         struct rpc_transport_call *call = s->received.call;

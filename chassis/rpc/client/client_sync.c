@@ -8,7 +8,7 @@
 #include "proto/message.h"
 #include "rpc/blocking.h"
 #include "rpc/call_impl.h"
-#include "rpc/client/outbox.h"
+#include "rpc/client/batch.h"
 
 struct waiter {
     const struct chassis_method *method;
@@ -85,18 +85,6 @@ int rpc_client_check_may_wait(struct chassis_client *client, const char *path,
     return 0;
 }
 
-/* Only if the queue is lent. Its thread may have ended the call just before. */
-static void read_own_answer(const struct rpc_unary *u)
-{
-    struct rpc_queue *queue = rpc_client_env_queue();
-    if (rpc_queue_borrow(queue)) {
-        if (u->decided == NULL) {
-            rpc_queue_poll_for(queue, &u->main.tag);
-        }
-        rpc_queue_give_back(queue);
-    }
-}
-
 TAKES_DEAD_STACK int chassis_client_call_sync(struct chassis_client *client,
                                               const struct chassis_method *method,
                                               const void *request,
@@ -113,7 +101,6 @@ TAKES_DEAD_STACK int chassis_client_call_sync(struct chassis_client *client,
         return rc;
     }
     struct rpc_wait_group group = {.pending = 1};
-    os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);
     const struct rpc_request r = {method, method->path, request, .waiter = &group,
                                   .dead = DEAD_STACK()};
     struct rpc_unary *u = rpc_unary_start(client, &r, options, sync_done, &w);
@@ -121,9 +108,7 @@ TAKES_DEAD_STACK int chassis_client_call_sync(struct chassis_client *client,
     struct chassis_queue one;
     chassis_queue_init(&one);
     chassis_queue_push(&one, &u->task);
-    rpc_outbox_send(&one);
-    read_own_answer(u);
-    os_park(&group.parker, UINT64_MAX);
+    rpc_batch_send_and_wait(&one, &group);
     rpc_unary_collect(u);
     if (w.code == 0 && ret_response != NULL) {
         *ret_response = w.response;
@@ -254,7 +239,7 @@ static void start_calls(const struct chassis_fanout *fanout, struct rpc_wait_gro
         struct rpc_window *w = &target->window;
         if (target == call) {
             chassis_queue_init(&w->waiting);
-            w->send = rpc_outbox_send_now;
+            w->send = rpc_batch_send;
             w->urgent_ns = UINT64_MAX;
         }
         if (!u->failed) {
@@ -285,14 +270,11 @@ static void start_and_wait(const struct chassis_fanout *fanout)
     struct rpc_wait_group group = {.is_fanout = true};
     struct chassis_queue first;
     chassis_queue_init(&first);
-    os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);
     start_calls(fanout, &group);
     for (struct chassis_fanout_call *t = fanout->first; t != NULL; t = t->next_target) {
         open_window(&t->window, &first);
     }
-    rpc_outbox_send(&first);
-    read_own_answer(fanout->last->unary); /* the queue is lent only if that is the only call */
-    os_park(&group.parker, UINT64_MAX);
+    rpc_batch_send_and_wait(&first, &group);
     for (struct chassis_fanout_call *t = fanout->first; t != NULL; t = t->next_target) {
         if (t->unary->window != NULL) {
             rpc_window_close(&t->window);

@@ -1,7 +1,6 @@
 #include "rpc/client/queue.h"
 
 #include <errno.h>
-#include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/fault.h"
@@ -10,141 +9,13 @@
 
 #define THREAD_NAME "cq0"
 
-enum {
-    BATCH_MAX = 64,        /* answers that are read before their callers are woken */
-    SERIES = 4,            /* calls in a row, after which the queue is lent */
-    PAUSE_NS = 1000 * 1000 /* from the end of one to that of the next, at most */
-};
+enum { BATCH_MAX = 64 }; /* answers that are read before their callers are woken */
 
 static _Thread_local struct rpc_queue *current;
 
 struct rpc_queue *rpc_queue_current(void)
 {
     return current;
-}
-
-/* ---- lending ---- */
-
-static bool can_lend(void)
-{
-    return rpc_client_transport->poll_for != NULL;
-}
-
-static bool in_series(const struct rpc_queue *queue)
-{
-    return atomic_load(&queue->series) == SERIES;
-}
-
-/* Nobody reads the connections between two calls, so this limits the delay of a stream's message. */
-static uint64_t series_end_ns(const struct rpc_queue *queue)
-{
-    return queue->ended_ns + queue->pause_ns;
-}
-
-static void recall_locked(struct rpc_queue *queue)
-{
-    atomic_store(&queue->series, 0);
-    if (queue->holder == RPC_QUEUE_NOBODY) {
-        pthread_cond_signal(&queue->recalled);
-    }
-}
-
-void rpc_queue_recall(struct rpc_queue *queue)
-{
-    if (atomic_load(&queue->series) != 0) {
-        pthread_mutex_lock(&queue->inbox_lock);
-        recall_locked(queue);
-        pthread_mutex_unlock(&queue->inbox_lock);
-    }
-}
-
-void rpc_queue_call_begins(struct rpc_queue *queue, bool blocking)
-{
-    if (!can_lend()) {
-        return;
-    }
-    pthread_mutex_lock(&queue->inbox_lock);
-    if (++queue->calls > 1 || !blocking) {
-        recall_locked(queue);
-    }
-    pthread_mutex_unlock(&queue->inbox_lock);
-}
-
-void rpc_queue_call_ends(struct rpc_queue *queue, bool blocking)
-{
-    CHASSIS_ASSERT(current == queue);
-    if (!can_lend()) {
-        return;
-    }
-    pthread_mutex_lock(&queue->inbox_lock);
-    if (--queue->calls == 0 && blocking) {
-        uint64_t now_ns = chassis_os_monotonic_ns();
-        unsigned before = now_ns < series_end_ns(queue) ? atomic_load(&queue->series) : 0;
-        atomic_store(&queue->series, MIN(before + 1, SERIES));
-        queue->ended_ns = now_ns;
-    }
-    queue->more_may_end = blocking && queue->calls != 0;
-    pthread_mutex_unlock(&queue->inbox_lock);
-}
-
-bool rpc_queue_borrow(struct rpc_queue *queue)
-{
-    if (current != NULL || !in_series(queue)) {
-        return false;
-    }
-    pthread_mutex_lock(&queue->inbox_lock);
-    bool lent = queue->holder == RPC_QUEUE_NOBODY && in_series(queue);
-    if (lent) {
-        queue->holder = RPC_QUEUE_CALLER;
-        current = queue;
-    }
-    pthread_mutex_unlock(&queue->inbox_lock);
-    return lent;
-}
-
-void rpc_queue_poll_for(struct rpc_queue *queue, const struct rpc_tag *tag)
-{
-    CHASSIS_ASSERT(current == queue);
-    rpc_client_transport->poll_for(queue->poller, tag, queue->lent_until_ns);
-}
-
-void rpc_queue_give_back(struct rpc_queue *queue)
-{
-    pthread_mutex_lock(&queue->inbox_lock);
-    CHASSIS_ASSERT(current == queue && queue->holder == RPC_QUEUE_CALLER);
-    current = NULL;
-    queue->holder = RPC_QUEUE_NOBODY;
-    if (queue->calls != 0 || queue->deferred.n != 0 || !in_series(queue)) {
-        recall_locked(queue);
-    }
-    pthread_mutex_unlock(&queue->inbox_lock);
-}
-
-/* Leaves the queue to the callers while their series lasts, but not beyond `until_ns`. False if it has
- * not. A call that has begun may already be waiting for this thread. */
-static bool lend(struct rpc_queue *queue, uint64_t until_ns)
-{
-    if (!in_series(queue)) {
-        return false;
-    }
-    pthread_mutex_lock(&queue->inbox_lock);
-    if (queue->calls != 0) {
-        pthread_mutex_unlock(&queue->inbox_lock);
-        return false;
-    }
-    queue->holder = RPC_QUEUE_NOBODY;
-    queue->lent_until_ns = until_ns;
-    while (in_series(queue) && chassis_os_monotonic_ns() < MIN(series_end_ns(queue), until_ns)) {
-        chassis_os_cond_wait_until(&queue->recalled, &queue->inbox_lock,
-                                   MIN(series_end_ns(queue), until_ns));
-    }
-    atomic_store(&queue->series, 0);
-    while (queue->holder == RPC_QUEUE_CALLER) {
-        pthread_cond_wait(&queue->recalled, &queue->inbox_lock);
-    }
-    queue->holder = RPC_QUEUE_THREAD;
-    pthread_mutex_unlock(&queue->inbox_lock);
-    return true;
 }
 
 /* ---- tasks ---- */
@@ -169,18 +40,10 @@ static void on_wake_up(struct rpc_tag *tag, bool ok)
     run_tasks(&tasks);
 }
 
-/* True if the caller must post the tag. Under the lock. */
-static bool claim_wake_up(struct rpc_queue *queue)
-{
-    bool first = !queue->woken;
-    recall_locked(queue);
-    queue->woken = true;
-    return first;
-}
-
 static void wake_locked(struct rpc_queue *queue)
 {
-    if (claim_wake_up(queue)) {
+    if (!queue->woken) {
+        queue->woken = true;
         rpc_client_transport->post(queue->poller, &queue->wake_up);
     }
 }
@@ -200,19 +63,6 @@ static void queue_post(struct chassis_executor *ex, struct chassis_task *task)
     chassis_queue_push(&queue->inbox, task);
     wake_locked(queue); /* after the unlock the task may run and free the queue */
     pthread_mutex_unlock(&queue->inbox_lock);
-}
-
-/* The woken thread usually preempts this one. Under the lock, that would stop every other caller. */
-void rpc_queue_post_for_call(struct rpc_queue *queue, struct chassis_task *task)
-{
-    pthread_mutex_lock(&queue->inbox_lock);
-    CHASSIS_ASSERT(!task->queued);
-    chassis_queue_push(&queue->inbox, task);
-    bool wakes = claim_wake_up(queue);
-    pthread_mutex_unlock(&queue->inbox_lock);
-    if (wakes) {
-        rpc_client_transport->post(queue->poller, &queue->wake_up);
-    }
 }
 
 static void queue_defer(struct chassis_executor *ex, struct chassis_task *task)
@@ -266,7 +116,7 @@ static void *queue_main(void *data)
         run_tasks(&tasks);
         until_ns = queue->timers();
         os_wake_all(&queue->callers);
-        if (queue->deferred.n != 0 || lend(queue, until_ns)) {
+        if (queue->deferred.n != 0) {
             until_ns = 0;
         }
     } while (poll_batch(queue, until_ns));
@@ -277,10 +127,8 @@ int rpc_queue_start(struct rpc_queue *queue, uint64_t (*timers)(void), struct ch
 {
     *queue = (struct rpc_queue){.executor = {&queue_ops, "cq"},
                                 .poller = rpc_client_transport->poller_new(),
-                                .timers = timers,
-                                .pause_ns = PAUSE_NS};
+                                .timers = timers};
     queue->inbox_lock = (pthread_mutex_t)PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP;
-    pthread_cond_init(&queue->recalled, NULL);
     chassis_queue_init(&queue->inbox);
     chassis_queue_init(&queue->deferred);
     rpc_tag_set(&queue->wake_up, on_wake_up);
@@ -292,7 +140,6 @@ int rpc_queue_start(struct rpc_queue *queue, uint64_t (*timers)(void), struct ch
         while (rpc_client_transport->poll(queue->poller, UINT64_MAX)) {
         }
         rpc_client_transport->poller_free(queue->poller);
-        pthread_cond_destroy(&queue->recalled);
         pthread_mutex_destroy(&queue->inbox_lock);
         return chassis_error_code(err, -rc, "start thread '%s'", THREAD_NAME);
     }
@@ -302,10 +149,8 @@ int rpc_queue_start(struct rpc_queue *queue, uint64_t (*timers)(void), struct ch
 
 void rpc_queue_stop(struct rpc_queue *queue)
 {
-    rpc_queue_recall(queue);
     rpc_client_transport->poller_shutdown(queue->poller);
     pthread_join(queue->thread, NULL);
     rpc_client_transport->poller_free(queue->poller);
-    pthread_cond_destroy(&queue->recalled);
     pthread_mutex_destroy(&queue->inbox_lock);
 }

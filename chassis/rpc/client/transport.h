@@ -6,7 +6,7 @@
  *
  * Invariants: each send and receive completes its tag once. A call has one send under way at most, and
  * one receive of each part.
- * Threads: `poll` and `poll_for` on the thread that has the queue, which runs the tags. All else on any.
+ * Threads: `poll` on the queue's thread, which runs the tags. All else on any.
  * Ownership: a poller outlives its channels. A channel outlives the tags of its calls.
  */
 #ifndef CHASSIS_RPC_CLIENT_TRANSPORT_H
@@ -77,22 +77,14 @@ struct rpc_send {
     bool last;                   /* half-closes */
 };
 
-/* The whole attempt of a unary call: its one send, and the tags of that and of all its receives. */
-struct rpc_unary_send {
-    struct rpc_transport_call *call;
-    struct rpc_send send;
-    struct rpc_tag *sent, *received;
-};
-
 enum rpc_part { RPC_HEADERS = 1, RPC_MESSAGE = 2, RPC_STATUS = 4 };
 
 /* Who ended a call, which tells whether its request may have reached a handler. */
 enum rpc_origin {
-    RPC_ANSWERED,  /* the server, with metadata */
-    RPC_BARE,      /* either side, without metadata; it may have run unless its first send failed */
-    RPC_ABORTED,   /* CHASSIS_CANCELLED without metadata or a cause; it may have run */
-    RPC_REFUSED,   /* the server said that it has not seen the call (RFC 9113, 6.8) */
-    RPC_UNBUNDLED, /* the server has refused the call's bundle, and would take the call alone */
+    RPC_ANSWERED, /* the server, with metadata */
+    RPC_BARE,     /* either side, without metadata; it may have run unless its first send failed */
+    RPC_ABORTED,  /* CHASSIS_CANCELLED without metadata or a cause; it may have run */
+    RPC_REFUSED,  /* the server said that it has not seen the call (RFC 9113, 6.8) */
 };
 
 struct rpc_status {
@@ -106,8 +98,6 @@ struct rpc_client_transport {
     /* Waits until `until_ns` (monotonic) for a complete tag, and runs it. False: the poller was shut
      * down, and all tags have run. */
     bool (*poll)(struct rpc_poller *poller, uint64_t until_ns);
-    /* The same for one tag. If another comes first, it is left for the next `poll`. May be NULL. */
-    void (*poll_for)(struct rpc_poller *poller, const struct rpc_tag *tag, uint64_t until_ns);
     /* Completes a tag that stands for no operation. */
     void (*post)(struct rpc_poller *poller, struct rpc_tag *tag);
     /* Nothing may be started or posted afterwards. */
@@ -119,18 +109,13 @@ struct rpc_client_transport {
                                                  const struct rpc_channel_options *options);
     bool (*is_connected)(struct rpc_transport_channel *channel);
     void (*channel_free)(struct rpc_transport_channel *channel);
-    /* Holds back what is sent, until `uncork` gets the result. -1 if it cannot. Both may be NULL. */
-    int (*cork)(struct rpc_transport_channel *channel);
-    void (*uncork)(int cork);
 
-    /* Bundles (rpc/bundle.h). These three may be NULL. The first is `call_new` for a unary call that
-     * may join one; it returns NULL if the channel takes none. `path` is borrowed until the send. */
-    struct rpc_transport_call *(*defer_call)(struct rpc_transport_channel *channel,
-                                             const char *path);
-    /* Sends those of up to 32 calls of one channel that fit a bundle, and returns their bits. */
-    uint32_t (*send_bundle)(const struct rpc_unary_send *calls, size_t n);
-    /* Learns from a received head whether the server takes bundles. While the tag runs. */
-    void (*note_offer)(struct rpc_transport_call *call);
+    /* For lines (lines.h); the three are NULL in a transport without them. The first writes the user
+     * agent of all calls. False if the process can have no lines. */
+    bool (*name_agent)(char *ret_text, size_t size);
+    bool (*has_offer)(const struct rpc_transport_call *call); /* in its received head */
+    /* Later calls get a new connection. */
+    void (*reconnect)(struct rpc_transport_channel *channel);
 
     /* If the call will wait for a connection, `ret_connecting_ns` is when the channel began to make
      * it. Otherwise it is 0: the channel has one, or is failing and fails the call at once. */

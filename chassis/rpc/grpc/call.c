@@ -1,4 +1,4 @@
-/* A call of the core: its batches, and what gRPC's status says. */
+/* A call of the core: its batches, and what gRPC's status says. The transport's table is at the end. */
 #include <grpc/byte_buffer_reader.h>
 #include <grpc/slice_buffer.h>
 #include <grpc/support/alloc.h>
@@ -6,47 +6,49 @@
 
 #include "base/assert.h"
 #include "base/view.h"
-#include "rpc/grpc/call.h"
+#include "rpc/client/lines.h"
+#include "rpc/grpc/internal.h"
 #include "rpc/transport.h"
+
+enum { FEW_HEADERS = 4 };
+
+struct rpc_transport_call {
+    struct rpc_poller *poller;
+    grpc_call *call;
+    bool started;
+    grpc_metadata *headers, few[FEW_HEADERS]; /* `headers` is `few` if they fit */
+    size_t n_headers;
+    grpc_byte_buffer outgoing;
+
+    grpc_metadata_array initial, trailing;
+    grpc_byte_buffer *incoming;
+    grpc_slice message; /* `incoming` in one piece */
+    grpc_status_code code;
+    grpc_slice text;
+};
 
 static struct chassis_view view_of(const grpc_slice *slice)
 {
     return chassis_view(GRPC_SLICE_START_PTR(*slice), GRPC_SLICE_LENGTH(*slice));
 }
 
-static void open_call(struct rpc_transport_call *c, const char *path, uint64_t *ret_connecting_ns)
+static struct rpc_transport_call *new_call(struct rpc_transport_channel *channel, const char *path,
+                                           uint64_t *ret_connecting_ns)
 {
-    size_t from = offsetof(struct rpc_transport_call, started);
-    memset((char *)c + from, 0, sizeof *c - from); /* a slice of zeros is empty */
-    c->call = rpc_grpc_channel_call(c->channel, path, ret_connecting_ns);
+    /* A slice of zeros is empty. */
+    struct rpc_transport_call *c = memset(chassis_base_alloc(sizeof *c), 0, sizeof *c);
+    c->poller = rpc_grpc_channel_poller(channel);
+    c->call = rpc_grpc_channel_call(channel, path, ret_connecting_ns);
     c->outgoing.type = GRPC_BB_RAW;
     c->outgoing.data.raw.compression = GRPC_COMPRESS_NONE;
     grpc_slice_buffer_init(&c->outgoing.data.raw.slice_buffer);
-}
-
-struct rpc_transport_call *rpc_grpc_call_alloc(struct rpc_transport_channel *channel)
-{
-    struct rpc_transport_call *c = chassis_base_alloc(sizeof *c);
-    memset(c, 0, offsetof(struct rpc_transport_call, started));
-    c->poller = rpc_grpc_channel_poller(channel);
-    c->channel = channel;
     return c;
 }
 
-struct rpc_transport_call *rpc_grpc_call_new(struct rpc_transport_channel *channel,
-                                             const char *path, uint64_t *ret_connecting_ns)
+static void cancel_call(struct rpc_transport_call *c, int code, const char *text)
 {
-    struct rpc_transport_call *c = rpc_grpc_call_alloc(channel);
-    open_call(c, path, ret_connecting_ns);
-    return c;
-}
-
-void rpc_grpc_go_plain(struct rpc_transport_call *c)
-{
-    uint64_t connecting_ns;
-    if (c->call == NULL) {
-        open_call(c, c->path, &connecting_ns);
-    }
+    grpc_call_cancel_with_status(c->call, (grpc_status_code)chassis_status_to_grpc(code), text,
+                                 NULL);
 }
 
 static void drop_message(struct rpc_transport_call *c)
@@ -59,7 +61,7 @@ static void drop_message(struct rpc_transport_call *c)
     }
 }
 
-void rpc_grpc_call_free(struct rpc_transport_call *c)
+static void free_call(struct rpc_transport_call *c)
 {
     drop_message(c);
     grpc_slice_buffer_destroy(&c->outgoing.data.raw.slice_buffer);
@@ -81,7 +83,7 @@ void rpc_grpc_call_free(struct rpc_transport_call *c)
 /* gRPC copies a key, but may keep a value in its HPACK table beyond the call. */
 static grpc_op headers_op(struct rpc_transport_call *c, const struct chassis_pair *pairs, size_t n)
 {
-    c->headers = n <= RPC_FEW_HEADERS ? c->few : chassis_base_alloc(n * sizeof *c->headers);
+    c->headers = n <= FEW_HEADERS ? c->few : chassis_base_alloc(n * sizeof *c->headers);
     c->n_headers = n;
     for (size_t i = 0; i < n; i++) {
         c->headers[i].key = grpc_slice_from_static_string(pairs[i].key);
@@ -106,8 +108,8 @@ static grpc_slice slice_of(struct rpc_payload *payload)
     return grpc_slice_new_with_user_data(payload->data, payload->len, release_payload, payload);
 }
 
-bool rpc_grpc_send(struct rpc_transport_call *c, const struct rpc_send *send, struct rpc_tag *tag,
-                   bool *ret_ok)
+static bool send_parts(struct rpc_transport_call *c, const struct rpc_send *send,
+                       struct rpc_tag *tag, bool *ret_ok)
 {
     grpc_op ops[3];
     size_t n = 0;
@@ -132,7 +134,7 @@ bool rpc_grpc_send(struct rpc_transport_call *c, const struct rpc_send *send, st
 
 /* ---- receiving ---- */
 
-void rpc_grpc_receive(struct rpc_transport_call *c, unsigned parts, struct rpc_tag *tag)
+static void receive_parts(struct rpc_transport_call *c, unsigned parts, struct rpc_tag *tag)
 {
     grpc_op ops[3];
     size_t n = 0;
@@ -153,7 +155,7 @@ void rpc_grpc_receive(struct rpc_transport_call *c, unsigned parts, struct rpc_t
     rpc_grpc_start_batch(c->poller, c->call, ops, n, tag, NULL);
 }
 
-bool rpc_grpc_message(struct rpc_transport_call *c, struct chassis_view *ret_message)
+static bool get_message(struct rpc_transport_call *c, struct chassis_view *ret_message)
 {
     if (c->incoming == NULL) {
         return false;
@@ -173,21 +175,21 @@ bool rpc_grpc_message(struct rpc_transport_call *c, struct chassis_view *ret_mes
 }
 
 /* The server puts that header last. */
-bool rpc_grpc_names_bundles(const struct rpc_transport_call *c)
+static bool has_offer(const struct rpc_transport_call *c)
 {
     return c->initial.count != 0 &&
            chassis_view_is(view_of(&c->initial.metadata[c->initial.count - 1].key),
-                           RPC_BUNDLE_HEADER);
+                           RPC_LINES_HEADER);
 }
 
-/* An offer of bundles is not meant for the caller. */
+/* An offer of lines is not meant for the caller. */
 static size_t count_headers(const struct rpc_transport_call *c)
 {
-    return c->initial.count - rpc_grpc_names_bundles(c);
+    return c->initial.count - has_offer(c);
 }
 
-bool rpc_grpc_header_at(const struct rpc_transport_call *c, enum rpc_part part, size_t at,
-                        struct chassis_view *ret_key, struct chassis_view *ret_value)
+static bool get_header(const struct rpc_transport_call *c, enum rpc_part part, size_t at,
+                       struct chassis_view *ret_key, struct chassis_view *ret_value)
 {
     const grpc_metadata_array *array = part == RPC_HEADERS ? &c->initial : &c->trailing;
     if (at >= (part == RPC_HEADERS ? count_headers(c) : array->count)) {
@@ -227,7 +229,7 @@ enum rpc_origin rpc_grpc_origin(int grpc_code, struct chassis_view text, bool ha
     return RPC_BARE;
 }
 
-struct rpc_status rpc_grpc_status(const struct rpc_transport_call *c)
+static struct rpc_status get_status(const struct rpc_transport_call *c)
 {
     struct chassis_view text = view_of(&c->text);
     bool has_metadata = c->trailing.count != 0 || count_headers(c) != 0;
@@ -236,10 +238,33 @@ struct rpc_status rpc_grpc_status(const struct rpc_transport_call *c)
                                .text = text};
 }
 
-bool rpc_grpc_peer(struct rpc_transport_call *c, struct host_port *ret_address)
+static bool get_peer(struct rpc_transport_call *c, struct host_port *ret_address)
 {
     char *uri = grpc_call_get_peer(c->call);
     bool known = uri != NULL && host_port_of_peer(uri, ret_address);
     gpr_free(uri);
     return known;
 }
+
+const struct rpc_client_transport rpc_grpc_transport = {
+    .poller_new = rpc_grpc_poller_new,
+    .poll = rpc_grpc_poll,
+    .post = rpc_grpc_post,
+    .poller_shutdown = rpc_grpc_poller_shutdown,
+    .poller_free = rpc_grpc_poller_free,
+    .channel_new = rpc_grpc_channel_new,
+    .is_connected = rpc_grpc_is_connected,
+    .channel_free = rpc_grpc_channel_free,
+    .name_agent = rpc_grpc_name_agent,
+    .has_offer = has_offer,
+    .reconnect = rpc_grpc_reconnect,
+    .call_new = new_call,
+    .send = send_parts,
+    .receive = receive_parts,
+    .cancel = cancel_call,
+    .call_free = free_call,
+    .message = get_message,
+    .status = get_status,
+    .header_at = get_header,
+    .peer = get_peer,
+};

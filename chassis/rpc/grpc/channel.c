@@ -14,7 +14,7 @@
 #include "auth/revocations.h"
 #include "base/assert.h"
 #include "os/os.h"
-#include "rpc/bundle.h"
+#include "rpc/client/lines.h"
 #include "rpc/grpc/internal.h"
 #include "rpc/grpc/proxy.h"
 
@@ -42,10 +42,8 @@ struct rpc_transport_channel {
     char *server_name;
     char *authority;
     grpc_channel_credentials *credentials;
-    struct rpc_cork *cork; /* may be NULL */
     grpc_arg args[ARGS_MAX];
     size_t n_args;
-    struct rpc_bundling bundling;
 
     pthread_mutex_t lock; /* guards the rest */
     grpc_channel *current;
@@ -66,6 +64,13 @@ void rpc_grpc_use_proxy(char *url)
     proxy = url;
 }
 
+/* The core puts its own part first. A line would not go through the proxy. */
+bool rpc_grpc_name_agent(char *ret_text, size_t size)
+{
+    snprintf(ret_text, size, "grpc-c/%s (linux; chttp2) " RPC_LINES_AGENT, grpc_version_string());
+    return proxy == NULL;
+}
+
 static grpc_arg *add_arg(struct rpc_transport_channel *c, const char *key, grpc_arg_type type)
 {
     CHASSIS_ASSERT(c->n_args < ARGS_MAX);
@@ -80,6 +85,7 @@ static void add_int(struct rpc_transport_channel *c, const char *key, size_t val
 
 static void set_args(struct rpc_transport_channel *c, const struct rpc_channel_options *o)
 {
+    add_int(c, "draft.reconnects", 0);      /* first: see rpc_grpc_reconnect */
     add_int(c, GRPC_ARG_ENABLE_RETRIES, 0); /* they are ours: with a budget, to another endpoint */
     add_int(c, GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 50);
     add_int(c, GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2000);
@@ -95,9 +101,6 @@ static void set_args(struct rpc_transport_channel *c, const struct rpc_channel_o
     if (proxy != NULL) {
         add_arg(c, GRPC_ARG_HTTP_PROXY, GRPC_ARG_STRING)->value.string = proxy;
     }
-    if (c->cork != NULL) {
-        rpc_cork_fill_arg(c->cork, add_arg(c, GRPC_ARG_SOCKET_MUTATOR, GRPC_ARG_POINTER));
-    }
     add_int(c, GRPC_ARG_ENABLE_CHANNELZ, 0);
     /* Each filter costs every call. Deadlines are ours, and a call names its authority itself. */
 #ifdef GRPC_ARG_ENABLE_DEADLINE_CHECKS /* newer releases have no such filter */
@@ -109,10 +112,9 @@ static void set_args(struct rpc_transport_channel *c, const struct rpc_channel_o
     add_int(c, GRPC_ARG_HTTP2_BDP_PROBE, 0);
     add_int(c, GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, o->window_bytes);
     add_int(c, GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, o->response_bytes_max);
-    if (rpc_bundles_are_on && o->response_bytes_max >= RPC_BUNDLE_MESSAGE_MAX) {
-        static char agent[] = RPC_BUNDLE_AGENT;
+    if (rpc_lines != NULL) {
+        static char agent[] = RPC_LINES_AGENT;
         add_arg(c, GRPC_ARG_SECONDARY_USER_AGENT_STRING, GRPC_ARG_STRING)->value.string = agent;
-        c->bundling.response_bytes_max = o->response_bytes_max;
     }
     if (o->server_name != NULL && o->tls != NULL) {
         c->server_name = chassis_base_strdup(o->server_name);
@@ -170,7 +172,6 @@ struct rpc_transport_channel *rpc_grpc_channel_new(struct rpc_poller *poller,
     c->poller = poller;
     c->has_name = !is_unix && is_name(o->address);
     c->credentials = credentials_new(o->tls);
-    c->cork = is_unix ? NULL : rpc_cork_new();
     set_args(c, o);
     c->authority = chassis_base_strdup(c->server_name != NULL ? c->server_name
                                        : is_unix              ? "localhost"
@@ -201,7 +202,6 @@ void rpc_grpc_channel_free(struct rpc_transport_channel *c)
     drop_successor(c);
     drop_current(c);
     grpc_channel_credentials_release(c->credentials);
-    rpc_cork_unref(c->cork);
     pthread_mutex_destroy(&c->lock);
     free(c->server_name);
     free(c->authority);
@@ -211,11 +211,6 @@ void rpc_grpc_channel_free(struct rpc_transport_channel *c)
 struct rpc_poller *rpc_grpc_channel_poller(const struct rpc_transport_channel *c)
 {
     return c->poller;
-}
-
-struct rpc_bundling *rpc_grpc_channel_bundling(struct rpc_transport_channel *c)
-{
-    return &c->bundling;
 }
 
 /* ---- connecting ---- */
@@ -231,6 +226,19 @@ bool rpc_grpc_is_connected(struct rpc_transport_channel *c)
     bool connected = state_of(c->current) == GRPC_CHANNEL_READY;
     pthread_mutex_unlock(&c->lock);
     return connected;
+}
+
+/* Calls under way keep the old connection. The core shares one between channels with equal arguments. */
+void rpc_grpc_reconnect(struct rpc_transport_channel *c)
+{
+    static atomic_int reconnects;
+    pthread_mutex_lock(&c->lock);
+    if (state_of(c->current) == GRPC_CHANNEL_READY) {
+        drop_current(c);
+        c->args[0].value.integer = ++reconnects;
+        c->current = create(c);
+    }
+    pthread_mutex_unlock(&c->lock);
 }
 
 /* While calls find the channel failing, a new channel tries to connect beside it, and takes its place
@@ -269,11 +277,6 @@ static void nudge(struct rpc_transport_channel *c)
 }
 
 /* ---- calls ---- */
-
-int rpc_grpc_channel_cork(struct rpc_transport_channel *c)
-{
-    return c->cork != NULL ? rpc_cork_begin(c->cork) : -1;
-}
 
 /* NULL if there is no room for another. */
 static void *method_handle(struct rpc_transport_channel *c, const char *path)
@@ -323,9 +326,6 @@ grpc_call *rpc_grpc_channel_call(struct rpc_transport_channel *c, const char *pa
         seek_successor(c);
     } else {
         drop_successor(c);
-    }
-    if (state != GRPC_CHANNEL_READY) {
-        c->bundling.offered = false; /* the next connection may lead to another server */
     }
     if (state == GRPC_CHANNEL_IDLE) {
         c->connecting_ns = chassis_os_monotonic_ns();

@@ -56,25 +56,11 @@ static void run_tag(grpc_event event)
 
 bool rpc_grpc_poll(struct rpc_poller *poller, uint64_t until_ns)
 {
-    grpc_event event = poller->held.tag != NULL
-                           ? poller->held
-                           : grpc_completion_queue_next(poller->cq, deadline_of(until_ns), NULL);
-    poller->held.tag = NULL;
+    grpc_event event = grpc_completion_queue_next(poller->cq, deadline_of(until_ns), NULL);
     if (event.type == GRPC_OP_COMPLETE) {
         run_tag(event);
     }
     return event.type != GRPC_QUEUE_SHUTDOWN;
-}
-
-void rpc_grpc_poll_for(struct rpc_poller *poller, const struct rpc_tag *tag, uint64_t until_ns)
-{
-    CHASSIS_ASSERT(poller->held.tag == NULL);
-    grpc_event event = grpc_completion_queue_next(poller->cq, deadline_of(until_ns), NULL);
-    if (event.type == GRPC_OP_COMPLETE && event.tag == tag) {
-        run_tag(event);
-    } else if (event.type == GRPC_OP_COMPLETE) {
-        poller->held = event;
-    }
 }
 
 static void start(grpc_call *call, const grpc_op *ops, size_t n, struct rpc_tag *tag)

@@ -480,8 +480,7 @@ void rpc_shed_ran(struct chassis_call *call)
     }
     overload_method_ran(known_of(call), ns);
     if (call->method->runs_on == CHASSIS_ON_WORKER) {
-        rpc_brevity_note(&call->method->metrics->brevity,
-                         rpc_run_time_end(call->shed.taken_ns, now_ns));
+        rpc_run_time_end(&call->method->metrics->brevity, now_ns);
     }
     if (!is_worth_refusing(call, place)) {
         return;

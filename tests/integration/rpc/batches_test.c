@@ -2,10 +2,6 @@
  * Deadlines are an hour unless a test sets one, so a lost wake-up hangs. */
 #include "rig.h"
 
-#include <linux/tcp.h>
-#include <netinet/in.h>
-#include <unistd.h>
-
 #include <chassis/fanout.h>
 #include <google/protobuf/wrappers.pb-c.h>
 
@@ -255,62 +251,6 @@ static void the_window_opens_when_a_waiting_call_runs_out_of_time(void **state)
     rig_stop(&back);
 }
 
-/* ---- the cork ---- */
-
-static int find_socket_to(unsigned port)
-{
-    for (int fd = 0; fd < 1024; fd++) {
-        struct sockaddr_in peer = {0}; /* the port of IPv6 is in the same place */
-        if (getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) == 0 &&
-            ntohs(peer.sin_port) == port) {
-            return fd;
-        }
-    }
-    return -1;
-}
-
-static unsigned count_packets_of_a_fan_out(int fd)
-{
-    struct tcp_info before, after;
-    assert_ok(getsockopt(fd, IPPROTO_TCP, TCP_INFO, &before, &(socklen_t){sizeof before}));
-    assert_ok(fan_out(back.client, &echo, 0, 30, 0));
-    assert_ok(getsockopt(fd, IPPROTO_TCP, TCP_INFO, &after, &(socklen_t){sizeof after}));
-    return after.tcpi_data_segs_out - before.tcpi_data_segs_out;
-}
-
-static int read_cork(int fd)
-{
-    int on = -1;
-    assert_ok(getsockopt(fd, IPPROTO_TCP, TCP_CORK, &on, &(socklen_t){sizeof on}));
-    return on;
-}
-
-const char *grpc_version_string(void);
-
-static void calls_share_a_packet_and_no_other_socket_is_corked(void **state)
-{
-    if (strncmp(grpc_version_string(), "29.", 3) != 0) {
-        skip(); /* only gRPC 1.51 is corked */
-    }
-    start_service(&back);
-    assert_ok(fan_out(back.client, &echo, 0, 1, 0));
-    int fd = find_socket_to(chassis_http_grpc_port(back.http));
-    test_wait_until(count_packets_of_a_fan_out(fd) == 1);
-    test_wait_until(read_cork(fd) == 0);
-
-    int other = socket(AF_INET, SOCK_STREAM, 0);
-    serve_end(back.server, back.http, 0);
-    test_wait_until(getsockopt(fd, SOL_SOCKET, SO_TYPE, &(int){0}, &(socklen_t){sizeof(int)}) != 0);
-    assert_int_equal(dup2(other, fd), fd);
-    assert_int_equal(
-        rpc_client_transport->cork(back.client->balancer.endpoints[0]->channel->channel), -1);
-    assert_int_equal(read_cork(other), 0);
-    close(other);
-    close(fd);
-    chassis_client_free(back.client);
-    chassis_os_pool_stop(back.pool);
-}
-
 /* ---- under load ---- */
 
 static atomic_bool troubled, over;
@@ -409,7 +349,6 @@ int main(void)
         cmocka_unit_test(refused_calls_go_back_into_a_large_fan_out_while_they_have_time),
         cmocka_unit_test(a_cancel_ends_the_pause_of_a_window),
         cmocka_unit_test(the_window_opens_when_a_waiting_call_runs_out_of_time),
-        cmocka_unit_test(calls_share_a_packet_and_no_other_socket_is_corked),
         cmocka_unit_test(every_call_ends_with_deadlines_cancels_and_a_stop),
         cmocka_unit_test(every_call_ends_when_the_callee_dies),
     };

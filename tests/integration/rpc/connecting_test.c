@@ -86,7 +86,7 @@ static void calls_leave_a_slow_connection_for_another_endpoint_and_it_is_still_m
     assert_int_equal(probe_calls - before, calls);
     tunnel.held = false;
     test_wait_until(echo(client) == 0 && tunnel.sent >= 5);
-    assert_int_equal(tunnel.connections, 1);
+    assert_in_range(tunnel.connections, 1, 1 + rig_probes_block); /* with a line */
     chassis_client_free(client);
 }
 

@@ -112,6 +112,7 @@ static void streams_of_a_connection_are_limited(void **state)
 {
     const struct chassis_call_options short_time = {.timeout_ms = 200};
     static struct result waits[2];
+    bool blocked = atomic_exchange(&rig_probes_block, false); /* each line has streams of its own */
     RIG_START(&rig, .streams_max = 2);
     /* the limit is known to the client from here on */
     assert_ok(probe(rig.client, "Echo", "", NULL, &r));
@@ -125,6 +126,7 @@ static void streams_of_a_connection_are_limited(void **state)
     result_wait(&waits[0]);
     result_wait(&waits[1]);
     assert_ok(probe(rig.client, "Echo", "", NULL, &r));
+    rig_probes_block = blocked;
 }
 
 static void metadata_is_limited(void **state)

@@ -5,7 +5,7 @@
 
 atomic_uint probe_calls, probe_cancels, probe_sent, probe_refused, probe_bytes_peak;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct chassis_call *parked[64];
+static struct chassis_call *parked[128];
 static unsigned n_parked;
 static struct chassis_peer last_peer;
 static char last_name[128];
@@ -96,7 +96,7 @@ static void park(const void *handlers, struct chassis_call *call, const void *re
 {
     probe_calls++;
     pthread_mutex_lock(&lock);
-    assert_true(n_parked < 64);
+    assert_true(n_parked < TEST_COUNT(parked));
     parked[n_parked++] = call;
     pthread_mutex_unlock(&lock);
     chassis_call_on_cancel(call, park_cancelled, NULL);

@@ -150,7 +150,7 @@ static void calls_that_a_leaving_instance_refuses_need_no_budget(void **state)
 {
     static struct result results[HELD_MAX];
     client = CLIENT(a, 2, .retries_percent = 1);
-    test_wait_until(CALL(&post, 0) == 0 && a->calls != 0 && b->calls != 0); /* both offer bundles */
+    test_wait_until(CALL(&post, 0) == 0 && a->calls != 0 && b->calls != 0); /* both offer lines */
     a->act = b->act = hold;
     for (unsigned i = 0; i < HELD_MAX; i++) {
         start(&post, (struct chassis_call_options){0}, &results[i]);

@@ -1,14 +1,81 @@
 #include "rig.h"
 
+#include "http/lines/lines.h"
 #include "lib/serve.h"
-#include "rpc/bundle.h"
+#include "rpc/client/batch.h"
 
-/* With RIG_BUNDLED, every unary call after a connection's first goes in a bundle if it can. */
+enum { CALLERS_MAX = 40, DIAL_MS = 2000 };
+
+atomic_bool rig_probes_block;
+
+/* With RIG_LINES, the probes are blocking calls. Those after a connection's first go on a line. */
 __attribute__((constructor)) static void choose_way(void)
 {
-    if (getenv("RIG_BUNDLED") != NULL) {
-        rpc_bundle_calls_min = 1;
+    if (getenv("RIG_LINES") != NULL) {
+        rig_use_lines();
     }
+}
+
+void rig_use_lines(void)
+{
+    rig_probes_block = true;
+    rpc_lines = &http_lines;
+    http_lines_misses_min = 0;
+}
+
+/* ---- blocking calls with a callback ---- */
+
+struct caller {
+    struct rpc_wait_group group;
+    struct rpc_unary *unary;
+    chassis_reply_cb done;
+    void *data;
+};
+
+static atomic_uint n_callers;
+
+static void report_reply(const struct chassis_reply *reply, void *data)
+{
+    struct caller *c = data;
+    if (reply->code == 0) {
+        rpc_outgoing_report(&c->unary->out, 0);
+    }
+    c->done(reply, c->data);
+}
+
+static void *caller_main(void *data)
+{
+    struct caller *c = data;
+    struct chassis_queue one;
+    chassis_queue_init(&one);
+    chassis_queue_push(&one, &c->unary->task);
+    rpc_batch_send_and_wait(&one, &c->group);
+    rpc_unary_collect(c->unary);
+    free(c);
+    n_callers--;
+    return NULL;
+}
+
+/* A test may hold new connections up. */
+static void wait_for_dials(void)
+{
+    uint64_t until_ns = chassis_os_monotonic_ns() + DIAL_MS * CHASSIS_NS_PER_MS;
+    test_wait_until(http_lines_dialing == 0 || chassis_os_monotonic_ns() > until_ns);
+}
+
+void rig_call_blocking(struct chassis_client *client, const char *path, struct chassis_view request,
+                       const struct chassis_call_options *options, chassis_reply_cb done,
+                       void *data)
+{
+    wait_for_dials();
+    struct caller *c = malloc(sizeof *c);
+    pthread_t thread;
+    *c = (struct caller){.group.pending = 1, .done = done, .data = data};
+    const struct rpc_request r = {.path = path, .encoded = request, .waiter = &c->group};
+    c->unary = rpc_unary_start(client, &r, options, report_reply, c);
+    n_callers++;
+    assert_ok(pthread_create(&thread, NULL, caller_main, c));
+    pthread_detach(thread);
 }
 
 /* ---- server and client ---- */
@@ -162,14 +229,18 @@ void probe_start(struct chassis_client *client, const char *method, const char *
 {
     char path[128];
     result_init(ret);
-    chassis_client_call_bytes(client, path_of(method, path), V(request), options, on_reply, ret);
+    bool blocks = rig_probes_block && client->executor == NULL && n_callers < CALLERS_MAX;
+    (blocks ? rig_call_blocking : chassis_client_call_bytes)(client, path_of(method, path),
+                                                             V(request), options, on_reply, ret);
 }
 
 int probe(struct chassis_client *client, const char *method, const char *request,
           const struct chassis_call_options *options, struct result *ret)
 {
     probe_start(client, method, request, options, ret);
-    return result_wait(ret);
+    int code = result_wait(ret);
+    wait_for_dials();
+    return code;
 }
 
 void probe_park(struct chassis_client *client, const struct chassis_call_options *options,

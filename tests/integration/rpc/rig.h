@@ -32,6 +32,14 @@ void rig_start_with(struct rig *rig, struct chassis_server_options options,
 void rig_stop(struct rig *rig);
 struct chassis_client *rig_client(const struct rig *rig, struct chassis_client_options options);
 
+/* Before the first client: it turns lines on, and makes the probes blocking calls. */
+void rig_use_lines(void);
+extern atomic_bool rig_probes_block; /* a test of the core's one connection clears it for a while */
+/* chassis_client_call_bytes as a blocking call on a new thread, once no line is being dialed. */
+void rig_call_blocking(struct chassis_client *client, const char *path, struct chassis_view request,
+                       const struct chassis_call_options *options, chassis_reply_cb done,
+                       void *data);
+
 /* The same with the options as designated initializers. */
 #define RIG_START(rig, ...)  rig_start(rig, (struct chassis_server_options){__VA_ARGS__})
 #define RIG_CLIENT(rig, ...) rig_client(rig, (struct chassis_client_options){__VA_ARGS__})

@@ -6,7 +6,7 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
-enum { CONNECTIONS = 16, LOOK_MS = 5 };
+enum { CONNECTIONS = 256, LOOK_MS = 5 };
 
 static struct sockaddr_in local(unsigned port)
 {

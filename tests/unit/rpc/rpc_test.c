@@ -212,7 +212,7 @@ static uint64_t run_for(uint64_t ns)
 {
     rpc_run_time_begin(run_clock_ns);
     run_clock_ns += ns;
-    return rpc_run_time_end(run_clock_ns - ns, run_clock_ns);
+    return rpc_run_time_end(&(struct rpc_brevity){0}, run_clock_ns);
 }
 
 /* By the clock the run takes a second, as if other processes had run in between. The result is the
@@ -229,7 +229,7 @@ static uint64_t counted_ns(int compute_ms, int block_ms)
         }
         sched_yield();
         poll(NULL, 0, block_ms);
-        uint64_t ns = rpc_run_time_end(now_ns, now_ns + CHASSIS_NS_PER_S);
+        uint64_t ns = rpc_run_time_end(&(struct rpc_brevity){0}, now_ns + CHASSIS_NS_PER_S);
         least_ns = ns < least_ns ? ns : least_ns;
     }
     return least_ns;

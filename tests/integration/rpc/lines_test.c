@@ -1,13 +1,16 @@
-/* Calls in bundles, beside plain ones. The other tests of clients run both ways too (CMakeLists.txt).
+/* Calls on lines, beside those of gRPC's core. The other tests of clients run both ways too (CMakeLists.txt).
  * Deadlines are an hour unless a test sets one, so a lost answer hangs. */
 #include "rig.h"
+
+#include <dirent.h>
 
 #include <chassis/fanout.h>
 #include <google/protobuf/wrappers.pb-c.h>
 
+#include "http/lines/lines.h"
 #include "lib/metrics_page.h"
 #include "lib/serve.h"
-#include "rpc/bundle.h"
+#include "rpc/client/client_impl.h"
 #include "tunnel.h"
 
 enum { HOUR_MS = 3600 * 1000, CALLS = 8 };
@@ -16,7 +19,6 @@ typedef Google__Protobuf__StringValue Text;
 
 static struct rig rig;
 static atomic_uint runs;
-static size_t partial_bytes_max;
 
 /* ---- the service ---- */
 
@@ -54,7 +56,7 @@ static void on_act(const void *handlers, struct chassis_call *call, const void *
     size_t n;
     const struct chassis_pair *metadata = chassis_call_all_metadata(call, &n);
     runs++;
-    chassis_buf_printf(&text, "%s %s ", letters, chassis_call_peer(call)->address);
+    chassis_buf_printf(&text, "%s %.14s ", letters, chassis_call_peer(call)->address);
     print_pairs(&text, metadata, n, false);
     if (strchr(letters, 'h') != NULL) {
         chassis_call_set_header(call, "X-Upper", V(" a b "));
@@ -94,7 +96,6 @@ static void start_server(const char *address)
     static const struct chassis_service_type type = {
         .name = "t.T", .methods = &binding, .n_methods = 1};
     const struct chassis_server_options options = {.workers = chassis_os_pool_executor(rig.pool),
-                                                   .partial_bytes_max = partial_bytes_max,
                                                    .waits_for_ever = true};
     assert_ok(chassis_server_new(&options, &rig.server, NULL));
     assert_ok(chassis_server_add(rig.server, (struct chassis_service){.type = &type}, NULL));
@@ -103,7 +104,11 @@ static void start_server(const char *address)
     const struct chassis_http_options ports = {
         .server = rig.server, .grpc_address = address, .n_threads = 1};
     assert_ok(chassis_http_start(&ports, &rig.http, NULL));
-    snprintf(rig.address, sizeof rig.address, "127.0.0.1:%u", chassis_http_grpc_port(rig.http));
+    if (strncmp(address, "unix:", 5) == 0) {
+        snprintf(rig.address, sizeof rig.address, "%s", address);
+    } else {
+        snprintf(rig.address, sizeof rig.address, "127.0.0.1:%u", chassis_http_grpc_port(rig.http));
+    }
 }
 
 /* The first answer brings the offer. */
@@ -111,12 +116,12 @@ static void greet(struct chassis_client *client)
 {
     struct result r;
     assert_ok(probe(client, "Echo", "", NULL, &r));
+    test_wait_until(http_lines_dialing == 0);
 }
 
 static int set_up(void **state)
 {
-    rpc_bundles_are_on = true;
-    rpc_bundle_calls_min = 2;
+    rig_use_lines();
     probe_cancels = 0;
     runs = 0;
     assert_ok(chassis_os_pool_start("worker", 2, &rig.pool));
@@ -132,9 +137,9 @@ static int tear_down(void **state)
     return 0;
 }
 
-static unsigned count_bundled(void)
+static unsigned count_on_lines(void)
 {
-    return (unsigned)test_metric("draft_rpc_server_bundled_calls_total");
+    return (unsigned)test_metric("draft_rpc_client_line_calls_total");
 }
 
 /* Calls Act once for each request, at the same time. Each answer begins with its request. */
@@ -187,17 +192,18 @@ static void write_transcript(const struct chassis_reply *reply, void *data)
 }
 
 static void compare_ways(const char *path, const char *letters,
-                         const struct chassis_call_options *o, bool is_bundled)
+                         const struct chassis_call_options *o, bool is_on_line)
 {
     struct transcript ways[2] = {0};
     const char *request = test_json("\n%c%s", (int)strlen(letters), letters);
-    unsigned before = count_bundled();
+    unsigned before = count_on_lines();
     for (size_t i = 0; i < 2; i++) {
-        rpc_bundle_calls_min = 2 - i;
-        chassis_client_call_bytes(rig.client, path, V(request), o, write_transcript, &ways[i]);
+        __typeof__(rig_call_blocking) *call =
+            i == 0 ? chassis_client_call_bytes : rig_call_blocking;
+        call(rig.client, path, V(request), o, write_transcript, &ways[i]);
         test_wait_until(ways[i].done);
     }
-    assert_int_equal(count_bundled() > before, is_bundled);
+    assert_int_equal(count_on_lines() > before, is_on_line);
     assert_string_equal(ways[0].text.data, ways[1].text.data);
     assert_true(chassis_view_eq(chassis_buf_view(&ways[0].text), chassis_buf_view(&ways[1].text)));
     chassis_buf_fini(&ways[0].text);
@@ -228,14 +234,14 @@ static void caller_and_handler_see_the_same_both_ways(void **state)
     }
 }
 
-/* ---- calls of one bundle ---- */
+/* ---- calls of one line ---- */
 
 static void each_answer_has_its_own_limit(void **state)
 {
     static const char *const requests[CALLS] = {"l1", "2", "l3", "L", "zl5", "l6", "z7", "l8"};
-    unsigned before = count_bundled();
+    unsigned before = count_on_lines();
     assert_int_equal(act_at_once(rig.client, requests, CALLS), CHASSIS_RESOURCE_EXHAUSTED);
-    assert_int_equal(count_bundled(), before + CALLS);
+    assert_int_equal(count_on_lines(), before + CALLS);
 }
 
 struct parked {
@@ -264,10 +270,10 @@ static void *park_three(void *data)
 static void a_cancel_reaches_its_own_handler_at_once(void **state)
 {
     struct parked p = {.client = rig.client};
-    unsigned before = count_bundled();
+    unsigned before = count_on_lines();
     assert_ok(pthread_create(&p.thread, NULL, park_three, &p));
     test_wait_until(probe_parked() == 3);
-    assert_int_equal(count_bundled(), before + 3);
+    assert_int_equal(count_on_lines(), before + 3);
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(probe_parked(), 3 - i);
         chassis_client_cancel(rig.client, p.ids[i]);
@@ -297,13 +303,13 @@ static void calls_that_may_have_run_are_not_sent_again(void **state)
     struct parked p = {.client = RIG_CLIENT(&rig, .target = test_json("127.0.0.1:%u", tunnel.port),
                                             .timeout_ms = HOUR_MS)};
     greet(p.client);
-    unsigned before = count_bundled();
+    unsigned before = count_on_lines();
     assert_ok(pthread_create(&p.thread, NULL, park_three, &p));
     test_wait_until(probe_parked() == 3);
     tunnel_stop(&tunnel);
     pthread_join(p.thread, NULL);
     test_wait_until(probe_cancels == 3);
-    assert_int_equal(count_bundled(), before + 3);
+    assert_int_equal(count_on_lines(), before + 3);
     for (size_t i = 0; i < 3; i++) {
         assert_int_equal(p.errors[i].code, CHASSIS_UNAVAILABLE);
         assert_null(strstr(p.errors[i].text, "connect to")); /* as a second attempt would say */
@@ -311,57 +317,130 @@ static void calls_that_may_have_run_are_not_sent_again(void **state)
     chassis_client_free(p.client);
 }
 
-/* ---- who gets bundles ---- */
+/* ---- the life of lines ---- */
 
-static void a_refused_bundle_is_sent_again_as_plain_calls(void **state)
+static unsigned count_on_lines_of(struct chassis_client *client)
 {
-    struct chassis_client *once =
-        RIG_CLIENT(&rig, .timeout_ms = HOUR_MS, .attempts_max = 1, .retries_percent = -1);
-    greet(once);
-    unsigned before = count_bundled();
-    rpc_bundles_are_on = false;
-    assert_ok(act_at_once(once, plain, CALLS));
-    assert_int_equal(runs, CALLS);
-    assert_int_equal(count_bundled(), before);
-    chassis_client_free(once);
+    unsigned before = count_on_lines();
+    assert_ok(act_at_once(client, plain, CALLS));
+    return count_on_lines() - before;
 }
 
-/* Each call is small enough to be spared, and the bundle is not. */
-static void small_calls_pass_a_full_quota(void **state)
+static void a_call_after_a_restart_is_not_lost_on_an_idle_line(void **state)
 {
-    const char *requests[CALLS];
-    rig_stop(&rig);
-    partial_bytes_max = 1;
-    set_up(state);
-    partial_bytes_max = 0;
-    for (size_t i = 0; i < CALLS; i++) {
-        requests[i] = test_printf("%300zu", i + 1);
-    }
-    assert_ok(act_at_once(rig.client, requests, CALLS));
-    assert_int_equal(runs, CALLS);
-}
-
-static void a_new_connection_needs_a_new_offer(void **state)
-{
-    struct result r;
     struct chassis_client *once = RIG_CLIENT(&rig, .timeout_ms = HOUR_MS, .attempts_max = 1);
+    struct result r;
+    assert_int_equal(count_on_lines_of(once), CALLS);
     serve_end(rig.server, rig.http, 0);
     assert_int_equal(probe(once, "Echo", "", NULL, &r), CHASSIS_UNAVAILABLE);
-    rpc_bundles_are_on = false;
+    assert_true(r.not_run);
     start_server(test_json("%s", rig.address));
     test_wait_until(probe(once, "Echo", "", NULL, &r) == 0);
-    assert_ok(act_at_once(once, plain, CALLS));
+    test_wait_until(count_on_lines_of(once) == CALLS);
     chassis_client_free(once);
 }
 
-static void a_client_with_a_small_limit_sends_none(void **state)
+/* The core's connection is as dead as the line, and nothing has told it. */
+static void after_a_silent_line_the_next_attempt_gets_a_new_connection(void **state)
 {
-    struct chassis_client *small = RIG_CLIENT(&rig, .response_bytes_max = 1000);
-    unsigned before = count_bundled();
-    greet(small);
-    assert_ok(act_at_once(small, plain, CALLS));
-    assert_int_equal(count_bundled(), before);
-    chassis_client_free(small);
+    struct tunnel tunnel;
+    struct result r;
+    tunnel_start(&tunnel, chassis_http_grpc_port(rig.http));
+    struct chassis_client *client =
+        RIG_CLIENT(&rig, .target = test_json("127.0.0.1:%u", tunnel.port), .timeout_ms = HOUR_MS,
+                   .keepalive_ms = 1000);
+    greet(client);
+    tunnel_break(&tunnel);
+    unsigned before = count_on_lines();
+    assert_ok(probe(client, "Echo", "", &(struct chassis_call_options){.idempotent = true}, &r));
+    assert_int_equal(count_on_lines(), before + 1);
+    chassis_client_free(client);
+    tunnel_stop(&tunnel);
+}
+
+/* The request fills the buffers of its line. */
+static void a_caller_leaves_a_full_line_at_its_deadline(void **state)
+{
+    struct tunnel tunnel;
+    struct result r;
+    tunnel_start(&tunnel, chassis_http_grpc_port(rig.http));
+    struct chassis_client *client =
+        RIG_CLIENT(&rig, .target = test_json("127.0.0.1:%u", tunnel.port));
+    greet(client);
+    tunnel_break(&tunnel);
+    unsigned before = count_on_lines();
+    assert_int_equal(probe(client, "Echo", test_printf("%3000000s", ""),
+                           &(struct chassis_call_options){.timeout_ms = 200}, &r),
+                     CHASSIS_DEADLINE_EXCEEDED);
+    assert_in_range(count_on_lines() - before, 0,
+                    1); /* on a busy machine it is late before it leaves */
+    chassis_client_free(client);
+    tunnel_stop(&tunnel);
+}
+
+static unsigned count_descriptors(void)
+{
+    unsigned n = 0;
+    DIR *folder = opendir("/proc/self/fd");
+    while (readdir(folder) != NULL) {
+        n++;
+    }
+    closedir(folder);
+    return n;
+}
+
+static void callers_beyond_the_limit_of_lines_use_the_core(void **state)
+{
+    enum { CALLERS = 30, LINES = 16, DESCRIPTORS_OF_LINE = 3 /* with the server's */ };
+    struct result parked[CALLERS];
+    unsigned descriptors = count_descriptors();
+    for (unsigned round = 0; round < 3; round++) {
+        for (unsigned i = 0; i < CALLERS; i++) {
+            probe_park(rig.client, NULL, &parked[i]);
+        }
+        probe_release();
+        for (unsigned i = 0; i < CALLERS; i++) {
+            assert_ok(result_wait(&parked[i]));
+        }
+    }
+    assert_in_range(count_descriptors() - descriptors, 2 * DESCRIPTORS_OF_LINE,
+                    (LINES - 1) * DESCRIPTORS_OF_LINE);
+}
+
+/* No call looks at it. */
+static void an_idle_line_ends_with_its_server(void **state)
+{
+    const struct rpc_line_pool *pool = rig.client->balancer.endpoints[0]->channel->lines;
+    assert_true(http_lines.has_offer(pool));
+    serve_end(rig.server, rig.http, 0);
+    test_wait_until(!http_lines.has_offer(pool));
+    start_server("127.0.0.1:0");
+}
+
+static void a_unix_socket_has_lines(void **state)
+{
+    test_dir_setup(state);
+    assert_ok(chdir(test_path(".")));
+    chassis_client_free(rig.client);
+    serve_end(rig.server, rig.http, 0);
+    start_server("unix:socket");
+    rig.client = RIG_CLIENT(&rig, .timeout_ms = HOUR_MS);
+    greet(rig.client);
+    assert_int_equal(count_on_lines_of(rig.client), CALLS);
+    assert_ok(chdir("/"));
+    test_dir_teardown(state);
+}
+
+static void a_rare_caller_dials_no_line(void **state)
+{
+    http_lines_misses_min = 1000;
+    struct chassis_client *rare = RIG_CLIENT(&rig, .response_bytes_max = 100000);
+    greet(rare);
+    assert_int_equal(count_on_lines_of(rare), 0);
+    assert_int_equal(http_lines_dialing + count_on_lines_of(rare), 0);
+    http_lines_misses_min = 8;
+    test_wait_until(count_on_lines_of(rare) == CALLS);
+    chassis_client_free(rare);
 }
 
 int main(void)
@@ -373,10 +452,13 @@ int main(void)
         TEST(a_cancel_reaches_its_own_handler_at_once),
         TEST(a_deadline_ends_only_its_own_call),
         TEST(calls_that_may_have_run_are_not_sent_again),
-        TEST(a_refused_bundle_is_sent_again_as_plain_calls),
-        TEST(small_calls_pass_a_full_quota),
-        TEST(a_new_connection_needs_a_new_offer),
-        TEST(a_client_with_a_small_limit_sends_none),
+        TEST(a_call_after_a_restart_is_not_lost_on_an_idle_line),
+        TEST(after_a_silent_line_the_next_attempt_gets_a_new_connection),
+        TEST(a_caller_leaves_a_full_line_at_its_deadline),
+        TEST(callers_beyond_the_limit_of_lines_use_the_core),
+        TEST(an_idle_line_ends_with_its_server),
+        TEST(a_unix_socket_has_lines),
+        TEST(a_rare_caller_dials_no_line),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

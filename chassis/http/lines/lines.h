@@ -1,0 +1,17 @@
+/* Lines for the blocking calls of clients. rpc/client/lines.h describes them. */
+#ifndef CHASSIS_HTTP_LINES_LINES_H
+#define CHASSIS_HTTP_LINES_LINES_H
+
+#include "rpc/client/lines.h"
+
+/* A setting of HTTP/2 by which a line tells its server that the client can do without it. */
+enum { HTTP_LINE_SETTING = 0xf0d1 };
+
+extern const struct rpc_lines http_lines;
+
+/* So many callers must find no line within a second before a pool dials its first. Tests set it to 0,
+ * which dials at the offer, and then wait until no pool is dialing. */
+extern atomic_uint http_lines_misses_min;
+extern atomic_uint http_lines_dialing;
+
+#endif
