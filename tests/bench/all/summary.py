@@ -15,7 +15,9 @@ LINES = {
                     "| 100 rows of SQLite": " by REST, µs of CPU | {rows/.*} |",
                     "| synced REST writes": " a second | {write/.*} |"},
     "rpc-readme": {"| a gRPC call": ", µs of CPU | {call/.*} |",
-                   "| a chain of three": " services, µs of CPU | {chain/32/(grpc-go|tonic)} |",
+                   "| a chain of three": " services at 2,000 calls a second, µs of CPU | "
+                                         "{chain/2000-a-second/(grpc-go|tonic)} |",
+                   "| the same chain": ", saturated, µs of CPU | {chain/32/(grpc-go|tonic)} |",
                    "| a fan-out of eight": ", µs of CPU | {fan-out/8/.*} |"},
     "kv-readme": {"| Blueprint's puts": " a second, on three nodes | {put/256/.*} |"},
     "events-readme": {"| Catalyst's synced events": " a second | {fsync/.*/(redis|nats-sync)} |"},
