@@ -7,6 +7,7 @@
 #include "base/assert.h"
 
 static _Thread_local struct kafka_handshakes *attaching;
+static int context_index; /* of the handshakes among the data of an SSL_CTX */
 
 static bool use_chain(SSL *ssl, const struct chassis_buf *pem)
 {
@@ -51,20 +52,30 @@ static int choose_certificate(SSL *ssl, void *handshakes)
     return ok;
 }
 
+/* Newer versions of librdkafka give the context a callback for certificates, which would replace ours.
+ * So each connection gets it. */
+static void on_progress(const SSL *ssl, int where, int value)
+{
+    if (where == SSL_CB_HANDSHAKE_START) {
+        SSL_set_cert_cb((SSL *)(uintptr_t)ssl, choose_certificate,
+                        SSL_CTX_get_ex_data(SSL_get_SSL_CTX(ssl), context_index));
+    }
+}
+
 /* Runs for every SSL_CTX of the process, on the thread that makes it. */
 static void on_new_context(void *context, void *value, CRYPTO_EX_DATA *data, int index, long number,
                            void *pointer)
 {
-    if (attaching != NULL) {
-        SSL_CTX_set_cert_cb(context, choose_certificate, attaching);
+    if (attaching != NULL && CRYPTO_set_ex_data(data, index, attaching) == 1) {
+        SSL_CTX_set_info_callback(context, on_progress);
         attaching = NULL;
     }
 }
 
 static void watch_contexts(void)
 {
-    int index = SSL_CTX_get_ex_new_index(0, NULL, on_new_context, NULL, NULL);
-    CHASSIS_ASSERT(index >= 0);
+    context_index = SSL_CTX_get_ex_new_index(0, NULL, on_new_context, NULL, NULL);
+    CHASSIS_ASSERT(context_index >= 0);
 }
 
 void kafka_handshakes_init(struct kafka_handshakes *h, struct kafka_certificate certificate)
