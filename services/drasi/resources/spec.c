@@ -274,6 +274,12 @@ static void require_versions(struct drs_specs *specs, const char *kind, struct d
             specs->newest = chassis_arena_printf(specs->arena, "the property '%s'", added[i].name);
         }
     }
+    if (DRS_ENGINE_PRESENT > specs->version &&
+        drs_value_same(drs_value_get(properties, "mechanism"),
+                       drs_text(chassis_view_str("OAUTHBEARER")))) {
+        specs->version = DRS_ENGINE_PRESENT;
+        specs->newest = "the mechanism OAUTHBEARER";
+    }
 }
 
 static int fill_connector(struct drs_specs *specs, struct drs_spec *spec, struct drs_value *body,

@@ -84,15 +84,15 @@ def drasi_keeps_its_queries_and_timers(running):
         rest.push("s", drasi.node(f"o{n}", "Order", open=True))
         wait_for(f"timer {n}", lambda: rest.rows("late") == [{"n": n}], PATIENCE, 0.1)
         if cluster.nodes[-1].program != "drasi":
-            check(add_new_query(leader) == 400, "a function that 0.8.0 lacks waits for the last node")
+            check(add_new_source(leader) == 400, "a property that 0.9.0 lacks waits for the last node")
 
-    def add_new_query(node):
-        return drasi.Rest(node).call("PUT", "/v1/continuousQueries/new", {
-            "query": "MATCH (o:Order) RETURN drasi.trueSince(o.open, o.at) AS since",
-            "sources": {"subscriptions": [{"id": "s"}]}})[0]
+    def add_new_source(node):
+        return drasi.Rest(node).call("PUT", "/v1/sources/new", {
+            "kind": "Debezium",
+            "properties": {"stream": "s", "keys": {"*": ["id"]}, "cascadesLogged": True}})[0]
     cluster = drasi.cluster(running, start=False)
     upgrade(cluster, "drasi", work)
-    wait_for("the new function", lambda: add_new_query(cluster.nodes[-1]) == 200, PATIENCE, 0.2)
+    wait_for("the new property", lambda: add_new_source(cluster.nodes[-1]) == 200, PATIENCE, 0.2)
 
 
 @heavy(BUILDS)

@@ -76,6 +76,9 @@ def newer_kinds_wait_for_all_nodes(running):
                              ("MQTT", {"port": port, "topics": ["t"], "label": "L"})):
         rest.refuses(400, f"the kind {kind} needs cluster version 4, but the cluster has 3", "PUT",
                      "/v1/sources/new", {"kind": kind, "properties": properties})
+    login = {"mechanism": "OAUTHBEARER", "password": {"kind": "Secret", "name": "files", "key": "token"}}
+    rest.refuses(400, "OAUTHBEARER needs cluster version 9", "PUT", "/v1/sources/new", {
+        "kind": "Debezium", "properties": {"brokers": [f"127.0.0.1:{port}"], "topics": ["t"], **login}})
 
 
 def ten_times_the_rows(running):
