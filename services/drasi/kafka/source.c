@@ -345,7 +345,7 @@ static int take_record(struct source *s, const struct kafka_message *m, struct c
     if (wanted && s->heartbeats.are_read) {
         note_progress(s, &change);
     }
-    if (!drs_debezium_skip_repeat(&s->debezium, (uint64_t)m->offset == next) && wanted) {
+    if (!drs_debezium_skip_repeat(&s->debezium, &change, (uint64_t)m->offset == next) && wanted) {
         rc = add_change(s, m, &change, &arena, err);
     }
     chassis_arena_fini(&arena);

@@ -3,6 +3,7 @@
 
 #include "base/json_text.h"
 #include "base/utf8.h"
+#include "drasi/connectors/sources/feed.h"
 #include "drasi/machine/delays.h"
 #include "drasi/resources/resources.h"
 #include "drasi/resources/status_debezium.h"
@@ -262,6 +263,12 @@ static int review_source(struct chassis_txn *txn, const struct drs_resource *sou
         *ret_loss = removal;
     } else if (removal != NULL) {
         drs_warn(warnings, arena, chassis_view_str(removal));
+    }
+    if (drs_feed_is_skipping(progress->state)) {
+        drs_warn(
+            warnings, arena,
+            chassis_view_str("it skips events that seem repeated, and Debezium has not yet "
+                             "come to its newest event: if this stays, run dctl sources load"));
     }
     drs_debezium_check_cascades(properties, progress, warnings, arena);
     struct drs_value keys = drs_value_get(properties, "keys");

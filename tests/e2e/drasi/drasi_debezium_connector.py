@@ -8,7 +8,7 @@ import drasi
 import kafka_broker
 from consumers import becomes, says
 from debezium import ORDERS, add, event, on_a_stream, shows, snapshot, with_schema
-from e2e import check, main, wait_for
+from e2e import check, dctl_ok, main, wait_for
 
 HEARTBEATS = "__debezium-heartbeat.erp"
 UNPAID = "MATCH (o:orders) WHERE drasi.trueFor(o.v = 'new', duration('PT1S')) RETURN o.id AS id"
@@ -146,6 +146,29 @@ def repeated_events_of_mysql_are_skipped(running):
     check(drasi.ever_added(rest, "new") == ["a"], "no row has come twice")
     send(of_mysql("b", 2, 2, 100, gtid="u:8"))
     shows(rest, "after a failover the position is lower, but not the GTID", a=1, b=2, z=0)
+    last = [of_mysql("c", "new", 2, 500, gtid="u:9"), of_mysql("c", 1, 2, 600, gtid="u:9")]
+    send(*last, *last, of_mysql("b", 3, 2, 300, gtid="u:9"))
+    shows(rest, "a transaction may go on at another server", a=1, b=3, c=1, z=0)
+    check(drasi.ever_added(rest, "new") == ["a", "c"], "the last transaction has not come twice")
+    send(of_mysql("a", "new", 1, 100, gtid="u:5"), of_mysql("b", 4, 1, 900, gtid="u:9"))
+    shows(rest, "or be repeated there", a=1, b=4, c=1, z=0)
+    check(warnings_of(rest, "sources", "shop") == "", "repetitions leave no warning")
+
+
+def new_events_are_not_skipped_in_silence(running):
+    rest, _, send = follow_orders(running)
+    send(of_postgres("c", "a", 1, 200, 8, 210), of_postgres("c", "b", 1, 100, 7, 110))
+    says(rest, "sources", "shop", "has not yet come to its newest event")
+    restart(rest)
+    send(of_postgres("c", "c", 1, 300, 9, 310))
+    says(rest, "sources", "shop", "events of 'orders' were skipped as repeated, but may be new")
+    says(rest, "continuousQueries", "q", "may have left out rows of 'orders'")
+    restart(rest)
+    dctl_ok(rest.node.address, "sources", "load", "shop")
+    shows(rest, "a load brings the event", a=1, b=1, c=1, z=0)
+    send(of_postgres("c", "d", 1, 50, 6, 60))
+    shows(rest, "and none of this table is skipped again", a=1, b=1, c=1, d=1, z=0)
+    becomes(lambda: warnings_of(rest, "sources", "shop"), "", "the warning has ended")
 
 
 def repeated_events_on_a_stream_are_skipped(running):
@@ -157,6 +180,8 @@ def repeated_events_on_a_stream_are_skipped(running):
     publish(*first, *first, of_mysql("b", 1, 1, 300))
     shows(rest, "the events come", a=1, b=1)
     check(drasi.ever_added(rest, "new") == ["a"], "no row has come twice")
+    publish(of_mysql("l", 1, 1, 900, table="lines"), of_mysql("b", 2, 1, 400))
+    shows(rest, "a table may lag behind another, as when their topics are copied", a=1, b=2)
 
 
 def an_added_topic_needs_a_snapshot(running):
@@ -236,5 +261,6 @@ def texts_that_compare_otherwise_warn(running):
 
 
 main(timers_wait_for_heartbeats, repeated_events_of_postgres_are_skipped,
-     repeated_events_of_mysql_are_skipped, repeated_events_on_a_stream_are_skipped,
+     repeated_events_of_mysql_are_skipped, new_events_are_not_skipped_in_silence,
+     repeated_events_on_a_stream_are_skipped,
      an_added_topic_needs_a_snapshot, cascades_of_mysql_warn, texts_that_compare_otherwise_warn)

@@ -192,6 +192,7 @@ def repeated_events_are_skipped(connect, shop):
     shop.agrees("INSERT INTO orders VALUES (713, -1, NULL)", "the connector goes on")
     check(shop.kafka.end_offset(shop.topics[0]) >= sent + 5, "it has repeated its events")
     check(drasi.ever_added(shop.rest, name) == [711, 712, 713], f"{shop.name}: no order was new twice")
+    check("repeated" not in str(shop.rest.status("sources", shop.name)["warnings"]), "none was in doubt")
     shop.agrees("DELETE FROM orders WHERE id > 700", "the orders go")
 
 

@@ -282,8 +282,8 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
                                         .attributes = attributes_of(delivery->event, &arena),
                                         .time_ns = change.time_ns};
         wanted = drs_debezium_read(&s->debezium, &envelope, &arena, &change);
-        wanted &=
-            !drs_debezium_skip_repeat(&s->debezium, delivery->sequence == s->feed.read.offset);
+        wanted &= !drs_debezium_skip_repeat(&s->debezium, &change,
+                                            delivery->sequence == s->feed.read.offset);
     } else if (strcmp(delivery->event->type, "draft.execution.gap") == 0) {
         wanted = false;
         if (!s->feed.loading) { /* a load takes the stream as it is */

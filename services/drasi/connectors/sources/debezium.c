@@ -85,12 +85,27 @@ int drs_debezium_note_table(struct drs_debezium *d, const struct drs_feed_change
 
 /* Compaction or expiry may have removed the first copy of an event. So a gap ends the skipping, and a
  * load, which is one step for queries, skips nothing. */
-bool drs_debezium_skip_repeat(struct drs_debezium *d, bool is_next)
+bool drs_debezium_skip_repeat(struct drs_debezium *d, const struct drs_feed_change *change,
+                              bool is_next)
 {
     if (!is_next) {
         drs_repeats_forget_partition(d->feed, d->partition);
     }
-    return !d->feed->loading && drs_repeats_has_had(d->feed, d->partition, d->last.position);
+    enum drs_repeat repeat = d->feed->loading
+                                 ? DRS_REPEAT_NONE
+                                 : drs_repeats_judge_event(d->feed, d->partition, d->last.position);
+    if (repeat == DRS_REPEAT_BEGINS) {
+        chassis_log_info(d->connector->log, "skipping events that Debezium repeats",
+                         chassis_f_str("table", change->label));
+    } else if (repeat == DRS_REPEAT_REFUTED) {
+        struct chassis_view label = chassis_view_str(change->label);
+        (void)drs_feed_note_omission(d->feed, (struct drs_omission){.label = label});
+        drs_connector_warn_of_label(d->connector, label,
+                                    "events of '%s' were skipped as repeated, but may be new: run "
+                                    "dctl sources load. No more of them are skipped",
+                                    change->label);
+    }
+    return repeat == DRS_REPEAT_BEGINS || repeat == DRS_REPEAT_GOES_ON;
 }
 
 /* --- which ids are taken --- */
@@ -332,7 +347,7 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
 void drs_debezium_note_gap(struct drs_debezium *d)
 {
     chassis_buf_clear(&d->renewed);
-    chassis_buf_clear(&d->feed->positions);
+    drs_repeats_forget_all(d->feed);
     drs_snapshots_forget(&d->snapshots);
 }
 

@@ -45,7 +45,8 @@ int drs_debezium_note_table(struct drs_debezium *d, const struct drs_feed_change
                             struct chassis_error *err);
 /* True if the event that was read last is to be skipped, because Debezium has sent it before.
  * `is_next`: no message is missing between the one before and this. */
-bool drs_debezium_skip_repeat(struct drs_debezium *d, bool is_next);
+bool drs_debezium_skip_repeat(struct drs_debezium *d, const struct drs_feed_change *change,
+                              bool is_next);
 /* That event is the first of a topic that the source did not begin with. Warns unless it belongs to a
  * snapshot or is a truncation. */
 void drs_debezium_check_added_topic(struct drs_debezium *d, const struct drs_feed_change *change);

@@ -134,31 +134,6 @@ static uint64_t read_last_commit(const struct reading *r)
     return is_known ? read_last_number(list.list.items[0].text) : 0;
 }
 
-static struct drs_log_position read_position(const struct reading *r)
-{
-    enum { OFFSET_BITS = 40 };
-    struct drs_log_position p = {.time_ms =
-                                     read_last_number(source_text(r, "ts_ms", "iodebeziumtsms"))};
-    if (is_mysql(r)) {
-        uint64_t file = read_last_number(source_text(r, "file", "iodebeziumfile"));
-        uint64_t offset = read_last_number(source_text(r, "pos", "iodebeziumpos"));
-        p.change = file != 0 && offset != 0 ? (file << OFFSET_BITS) + offset : 0;
-        p.gtid = read_last_number(source_text(r, "gtid", "iodebeziumgtid"));
-    } else if (chassis_view_is(r->facts.connector, "postgresql")) {
-        p.commit = read_last_commit(r);
-        p.transaction = read_last_number(source_text(r, "txId", "iodebeziumtxid"));
-        p.change =
-            p.transaction != 0 ? read_last_number(source_text(r, "lsn", "iodebeziumlsn")) : 0;
-    }
-    if (p.change == 0 || p.time_ms == 0) {
-        return (struct drs_log_position){0};
-    }
-    struct chassis_view name = source_text(r, "name", "iodebeziumname");
-    uint64_t server = read_last_number(source_text(r, "server_id", "iodebeziumserverid"));
-    p.log = (chassis_fnv1a(name.data, name.len) + server) << 1 | 1;
-    return p;
-}
-
 static const char *read_source(struct reading *r, struct chassis_view database)
 {
     struct chassis_view schema = source_text(r, "schema", "iodebeziumschema");
@@ -219,6 +194,35 @@ static bool is_routed(const struct reading *r)
         }
     }
     return true;
+}
+
+/* Tables that share a stream or topic may have come there by separate ways, so each has its own log. */
+static struct drs_log_position read_position(const struct reading *r)
+{
+    enum { OFFSET_BITS = 40 };
+    struct drs_log_position p = {.time_ms =
+                                     read_last_number(source_text(r, "ts_ms", "iodebeziumtsms"))};
+    if (is_mysql(r)) {
+        uint64_t file = read_last_number(source_text(r, "file", "iodebeziumfile"));
+        uint64_t offset = read_last_number(source_text(r, "pos", "iodebeziumpos"));
+        p.change = file != 0 && offset != 0 ? (file << OFFSET_BITS) + offset : 0;
+        p.gtid = read_last_number(source_text(r, "gtid", "iodebeziumgtid"));
+    } else if (chassis_view_is(r->facts.connector, "postgresql")) {
+        p.commit = read_last_commit(r);
+        p.transaction = read_last_number(source_text(r, "txId", "iodebeziumtxid"));
+        p.change =
+            p.transaction != 0 ? read_last_number(source_text(r, "lsn", "iodebeziumlsn")) : 0;
+    }
+    if (p.change == 0 || p.time_ms == 0 || p.time_ms > INT64_MAX / 1000000 ||
+        r->change.label[0] == '\0') {
+        return (struct drs_log_position){0};
+    }
+    struct chassis_view name = source_text(r, "name", "iodebeziumname");
+    uint64_t server = read_last_number(source_text(r, "server_id", "iodebeziumserverid"));
+    uint64_t table =
+        r->envelope->topic == NULL || is_routed(r) ? chassis_fnv1a(r->table, strlen(r->table)) : 0;
+    p.log = (chassis_fnv1a(name.data, name.len) + server + table) << 1 | 1;
+    return p;
 }
 
 /* The only row of a table is marked as its last, unless it is the first of the whole snapshot. */

@@ -30,7 +30,7 @@ enum drs_snapshot_mark {
 
 /* Where a streamed change stands in the log of PostgreSQL, MySQL or MariaDB. */
 struct drs_log_position {
-    uint64_t log;         /* a hash of the names of connector and server; 0: there is no position */
+    uint64_t log;         /* a hash of connector, server and table; 0: there is no position */
     uint64_t commit;      /* PostgreSQL: the LSN of the commit before its own */
     uint64_t transaction; /* PostgreSQL: its id. The log of MySQL does not interleave them */
     uint64_t change;      /* its own LSN, or its file and offset */

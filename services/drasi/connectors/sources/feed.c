@@ -10,6 +10,7 @@
 #include "base/utf8.h"
 #include "drasi/connectors/dead.h"
 #include "drasi/connectors/sources/backlog.h"
+#include "drasi/connectors/sources/repeats.h"
 #include "drasi/machine/omissions.h"
 #include "os/os.h"
 #include "replica/store.h"
@@ -41,6 +42,14 @@ bool drs_feed_is_marked(struct chassis_view state)
     return record_decode(&stored_layout, state, NULL, &stored, &ignored) == 0 && stored.has_changes;
 }
 
+bool drs_feed_is_skipping(struct chassis_view state)
+{
+    struct stored stored;
+    struct chassis_error ignored = {0};
+    return record_decode(&stored_layout, state, NULL, &stored, &ignored) == 0 &&
+           drs_repeats_is_skipping(stored.positions);
+}
+
 static int read_progress(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct drs_feed *f = data;
@@ -58,13 +67,13 @@ static int read_progress(struct chassis_txn *txn, void *data, struct chassis_err
     bool is_stored = record_decode(&stored_layout, progress.state, NULL, &stored, &ignored) == 0;
     f->loaded = progress.loaded && is_stored && (stored.origin == f->origin || f->adapts);
     if (is_stored) {
+        chassis_buf_append_view(&f->positions, stored.positions);
         chassis_buf_append_view(&f->first_topics, stored.first_topics);
     }
     if (f->loaded) {
         f->moved = stored.origin != f->origin;
         f->read = f->closed = f->committed = stored.at;
         chassis_buf_append_view(&f->state, stored.state);
-        chassis_buf_append_view(&f->positions, stored.positions);
     }
     chassis_arena_fini(&arena);
     return rc;
@@ -428,7 +437,7 @@ int drs_feed_begin_load(struct drs_feed *f, struct chassis_error *err)
     f->position = (struct drs_position){.load = f->position.load + 1};
     f->read = (struct drs_feed_offset){0};
     f->omissions.n = f->omissions_stored = 0;
-    chassis_buf_clear(&f->positions);
+    drs_repeats_forget_all(f);
     chassis_log_info(f->connector->log, "loading", chassis_f_u64("load", f->position.load));
     return propose_load(f, DRS_LOAD_BEGIN, err);
 }

@@ -184,6 +184,8 @@ int drs_feed_await_queries(struct drs_feed *feed, const char *label, struct chas
 int drs_feed_mark(struct drs_feed *feed, struct chassis_error *err);
 /* Whether the stored state of a source has that mark. Any thread. */
 bool drs_feed_is_marked(struct chassis_view state);
+/* Whether that state is in the middle of a repetition: see repeats.h. Any thread. */
+bool drs_feed_is_skipping(struct chassis_view state);
 
 /* Between these, the source adds each of its elements once, unless it replays. */
 int drs_feed_begin_load(struct drs_feed *feed, struct chassis_error *err);
