@@ -45,7 +45,8 @@ find_package(Threads REQUIRED)
 add_library(draft_options INTERFACE)
 target_compile_definitions(draft_options INTERFACE _GNU_SOURCE)
 target_compile_options(draft_options INTERFACE
-    -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wcast-qual
+    -Wall -Wextra "$<$<COMPILE_LANGUAGE:C>:-Wshadow;-Wstrict-prototypes;-Wmissing-prototypes>"
+    -Wpointer-arith -Wcast-qual
     -Wswitch-enum -Wvla -Wno-unused-parameter -fno-common -fno-omit-frame-pointer
     -fstack-protector-strong)
 if(CMAKE_SIZEOF_VOID_P EQUAL 4)

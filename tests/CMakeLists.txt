@@ -1,4 +1,4 @@
-# C++ is for peers only: gRPC's own server in benchmarks, RE2 beside our expressions.
+# C++ is for tests only: gRPC's own server in benchmarks, RE2 beside our expressions, a service on fibers.
 include(CheckLanguage)
 if(NOT CMAKE_CXX_COMPILER)
     unset(CMAKE_CXX_COMPILER CACHE) # it may have been installed since the last time
