@@ -56,6 +56,7 @@ struct http_line {
     unsigned n_calls;     /* of the first list */
     bool is_verified;     /* the server's certificate, if there is TLS */
     bool has_more_frames; /* the last flush has left some */
+    bool is_awaited;      /* nothing has come since a caller borrowed it */
     unsigned offer;       /* the pool's `n_offers` when it was dialed; it ends with that offer */
     uint64_t heard_ns, used_ns;
     uint64_t pinged_ns; /* 0 = no ping is unanswered */

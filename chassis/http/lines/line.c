@@ -411,6 +411,7 @@ static bool read_frames(struct http_line *line)
     if (line->net.received != before) {
         line->heard_ns = chassis_os_monotonic_ns();
         line->pinged_ns = 0;
+        line->is_awaited = false;
     }
     if (!verify_server(line)) {
         break_line(line, "");

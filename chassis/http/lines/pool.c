@@ -170,8 +170,12 @@ struct http_line *line_pool_borrow(struct rpc_line_pool *pool)
         put_line(line, NOWHERE);
         return NULL;
     }
-    line->heard_ns = chassis_os_monotonic_ns();
-    line->pinged_ns = 0;
+    /* A server owes an idle line nothing. But silence adds up over calls that have left unanswered:
+     * with short deadlines, a dead line would otherwise never be pinged. */
+    if (!line->is_awaited) {
+        line->is_awaited = true;
+        line->heard_ns = chassis_os_monotonic_ns();
+    }
     return line;
 }
 

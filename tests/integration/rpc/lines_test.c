@@ -358,6 +358,23 @@ static void after_a_silent_line_the_next_attempt_gets_a_new_connection(void **st
     tunnel_stop(&tunnel);
 }
 
+/* No call waits as long as the silence that leads to a ping. */
+static void a_silent_line_is_given_up_under_short_deadlines(void **state)
+{
+    const struct chassis_call_options hasty = {.timeout_ms = 100};
+    struct tunnel tunnel;
+    struct result r;
+    tunnel_start(&tunnel, chassis_http_grpc_port(rig.http));
+    struct chassis_client *client =
+        RIG_CLIENT(&rig, .target = test_json("127.0.0.1:%u", tunnel.port), .timeout_ms = HOUR_MS,
+                   .keepalive_ms = 1000);
+    greet(client);
+    tunnel_break(&tunnel);
+    test_wait_until(probe(client, "Echo", "", &hasty, &r) == 0);
+    chassis_client_free(client);
+    tunnel_stop(&tunnel);
+}
+
 /* The request fills the buffers of its line. */
 static void a_caller_leaves_a_full_line_at_its_deadline(void **state)
 {
@@ -454,6 +471,7 @@ int main(void)
         TEST(calls_that_may_have_run_are_not_sent_again),
         TEST(a_call_after_a_restart_is_not_lost_on_an_idle_line),
         TEST(after_a_silent_line_the_next_attempt_gets_a_new_connection),
+        TEST(a_silent_line_is_given_up_under_short_deadlines),
         TEST(a_caller_leaves_a_full_line_at_its_deadline),
         TEST(callers_beyond_the_limit_of_lines_use_the_core),
         TEST(an_idle_line_ends_with_its_server),
