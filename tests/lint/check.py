@@ -70,7 +70,8 @@ MAY_PAUSE = ("tests/packages/real/web/jobs.py",  # a deployed job, whose work is
              "tests/bench/overload/work.h", "tests/e2e/chassis/grpc_port.py",
              "tests/e2e/chassis/slow_readers.py", "tests/e2e/cluster/peers.py",
              "tests/e2e/chassis/visitors.py", "tests/e2e/lib/visiting.py", "tests/e2e/sockets/main.c",
-             "tests/interop/server/test_service.c", "tests/integration/serving/service.c")
+             "tests/interop/server/test_service.c", "tests/integration/serving/service.c",
+             "tests/e2e/teller_service.c")
 RELEASED = re.compile(r"tests/compat/[0-9a-f]{7}/")  # users' programs, kept as they were written
 SURVEY = "console/survey/survey.h"  # a library with the rules of findings, which a site applies to itself
 GENERATED_MESSAGES = re.compile(r"\.(pb-c|chassis)\.h$|^extension/proto\.h$")
