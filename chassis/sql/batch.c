@@ -99,3 +99,14 @@ void sql_batch_write_numbers(const struct sql_batch *b, struct chassis_buf *rows
     }
     chassis_buf_append_str(rows, ")");
 }
+
+void sql_batch_write_times(const struct sql_batch *b, struct chassis_buf *rows)
+{
+    chassis_buf_append_str(rows, " AND stored_ms IN (NULL");
+    for (const struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
+        if (s == b->items || s->stored_ms != s[-1].stored_ms) {
+            chassis_buf_printf(rows, ",%" PRId64, s->stored_ms);
+        }
+    }
+    chassis_buf_append_str(rows, ")");
+}

@@ -36,5 +36,8 @@ void sql_batch_drop_unsent(struct sql_batch *b);
 int64_t sql_batch_find_last_suspect(const struct sql_batch *b);
 /* Writes the condition for the numbers that the broker has taken. The batch is not empty. */
 void sql_batch_write_numbers(const struct sql_batch *b, struct chassis_buf *rows);
+/* Adds that the time of storing must match too. A standby that lacks the last events gives their numbers
+ * to new ones once it is promoted, and the deletion may reach that server. */
+void sql_batch_write_times(const struct sql_batch *b, struct chassis_buf *rows);
 
 #endif

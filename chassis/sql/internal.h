@@ -208,7 +208,8 @@ int sql_script(struct sql_slot *slot, const char *text, struct sql_wait *wait,
 /* The lock of this name among all processes. CHASSIS_BUSY: another has it. */
 int sql_lock(const char *name, uint32_t hold_ms, struct sql_wait *wait, struct sql_slot **ret_slot,
              struct chassis_error *why);
-void sql_unlock(struct sql_slot *slot);
+/* Returns false if the lock was lost before, with its connection. */
+bool sql_unlock(struct sql_slot *slot);
 
 /* health.c */
 void sql_health_init(struct sql_database *db);

@@ -477,10 +477,12 @@ int sql_lock(const char *name, uint32_t hold_ms, struct sql_wait *wait, struct s
     return 0;
 }
 
-void sql_unlock(struct sql_slot *slot)
+bool sql_unlock(struct sql_slot *slot)
 {
     struct sql_wait wait = sql_wait_for(slot->pool->db, TIDY_MS, NULL);
     wait.limit.abandon = true;
     wait.db->engine->unlock(slot->connection, &wait.limit);
+    bool was_held = wait.db->engine->state(slot->connection) != SQL_BROKEN;
     sql_give(slot);
+    return was_held;
 }

@@ -41,6 +41,7 @@ struct sql_relay {
     struct chassis_broker *broker; /* NULL = it has no URL */
     struct chassis_buf lock_name;
     struct sql_slot *lock; /* NULL = not held */
+    bool has_sent;         /* under that lock */
     uint64_t locked_ns, sent_ns, measured_ns;
     int64_t cursor, last; /* the pass has sent up to `cursor`, and is over at `last` */
     int64_t distance;     /* between the numbers of the last read, on average */
@@ -81,12 +82,21 @@ struct sql_relay *sql_relay_new(struct sql_database *db)
     return r;
 }
 
+/* If the lock has ended before Kafka's answer, another process may have sent newer events first. */
 static void unlock(struct sql_relay *r)
 {
-    if (r->lock != NULL) {
-        sql_unlock(r->lock);
-        r->lock = NULL;
+    if (r->lock == NULL) {
+        return;
     }
+    bool was_held = sql_unlock(r->lock) && r->unanswered == 0;
+    if (!was_held && r->keeps_order && r->has_sent) {
+        chassis_log_warn(r->db->log,
+                         "the outbox has lost its lock while it sent to Kafka: some events may "
+                         "arrive again, after later ones",
+                         chassis_f_str("database", r->db->name));
+    }
+    r->lock = NULL;
+    r->has_sent = false;
 }
 
 void sql_relay_free(struct sql_relay *r)
@@ -172,6 +182,7 @@ static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chas
 static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, size_t n)
 {
     struct chassis_error err = {0};
+    r->has_sent = true;
     r->unanswered = 1; /* this function */
     for (size_t i = 0; i < n; i++) {
         struct sql_outgoing *s = wave[i];
@@ -315,10 +326,6 @@ static void tend_lock(struct sql_relay *r, struct sql_wait *wait)
         }
     } else if (r->lock != NULL && r->db->engine->remote && waited_ms > RELOCK_MS &&
                sql_script(r->lock, "SELECT 1", wait, NULL, &why) != 0) {
-        chassis_log_warn(r->db->log,
-                         "the outbox has lost its lock while Kafka does not answer: some events "
-                         "may arrive again, after later ones",
-                         chassis_f_str("database", r->db->name), chassis_f_err(&why));
         end_pass(r);
     }
 }
@@ -375,19 +382,11 @@ static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle
     return rc;
 }
 
-/* The time of storing must match too. A standby that lacks the last events gives their numbers to new
- * ones once it is promoted, and the deletion may reach that server. */
 static void write_deletion(const struct sql_relay *r, struct chassis_buf *script)
 {
     struct chassis_buf rows = {0};
     sql_batch_write_numbers(&r->batch, &rows);
-    chassis_buf_append_str(&rows, " AND stored_ms IN (NULL");
-    for (const struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
-        if (s == r->batch.items || s->stored_ms != s[-1].stored_ms) {
-            chassis_buf_printf(&rows, ",%" PRId64, s->stored_ms);
-        }
-    }
-    chassis_buf_append_str(&rows, ")");
+    sql_batch_write_times(&r->batch, &rows);
     sql_sent_write_copy(&r->kept, r->db, (const char *)rows.data, script);
     chassis_buf_printf(script, "DELETE FROM draft_outbox WHERE %s;", (const char *)rows.data);
     chassis_buf_fini(&rows);

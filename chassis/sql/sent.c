@@ -37,7 +37,8 @@ static int delete_expired(struct sql_wait *wait, bool *ret_more, struct chassis_
     if (rc != 0) {
         return rc;
     }
-    sql_unlock(lock); /* a backup that begins later needs nothing that has expired by `now_ms` */
+    (void)sql_unlock(
+        lock); /* a backup that begins later needs nothing that has expired by `now_ms` */
     uint64_t until_ns = chassis_os_monotonic_ns() + PURGE_FOR_MS * CHASSIS_NS_PER_MS;
     do {
         rc = sql_run(wait,
