@@ -14,6 +14,7 @@ enum { FEW_HEADERS = 4 };
 
 struct rpc_transport_call {
     struct rpc_poller *poller;
+    struct rpc_grpc_core *core;
     grpc_call *call;
     bool started;
     grpc_metadata *headers, few[FEW_HEADERS]; /* `headers` is `few` if they fit */
@@ -38,7 +39,7 @@ static struct rpc_transport_call *new_call(struct rpc_transport_channel *channel
     /* A slice of zeros is empty. */
     struct rpc_transport_call *c = memset(chassis_base_alloc(sizeof *c), 0, sizeof *c);
     c->poller = rpc_grpc_channel_poller(channel);
-    c->call = rpc_grpc_channel_call(channel, path, ret_connecting_ns);
+    c->call = rpc_grpc_channel_call(channel, path, ret_connecting_ns, &c->core);
     c->outgoing.type = GRPC_BB_RAW;
     c->outgoing.data.raw.compression = GRPC_COMPRESS_NONE;
     grpc_slice_buffer_init(&c->outgoing.data.raw.slice_buffer);
@@ -75,6 +76,7 @@ static void free_call(struct rpc_transport_call *c)
     grpc_metadata_array_destroy(&c->trailing);
     grpc_slice_unref(c->text);
     grpc_call_unref(c->call);
+    rpc_grpc_core_unref(c->core);
     free(c);
 }
 

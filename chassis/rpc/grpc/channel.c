@@ -35,6 +35,12 @@ struct method {
     void *handle;
 };
 
+/* The core never ends a call that is started after its channel was destroyed. So each call holds it. */
+struct rpc_grpc_core {
+    grpc_channel *channel;
+    atomic_uint refs;
+};
+
 struct rpc_transport_channel {
     struct rpc_poller *poller;
     char target[512];
@@ -46,13 +52,13 @@ struct rpc_transport_channel {
     size_t n_args;
 
     pthread_mutex_t lock; /* guards the rest */
-    grpc_channel *current;
+    struct rpc_grpc_core *current;
     struct method methods[METHODS_MAX]; /* of `current` */
     size_t n_methods;
-    uint64_t connecting_ns;  /* when a call last found `current` idle */
-    uint64_t nudge_ns;       /* 0 unless `current` is failing */
-    grpc_channel *successor; /* NULL unless `current` is failing */
-    uint64_t successor_ns;   /* when it was made */
+    uint64_t connecting_ns;          /* when a call last found `current` idle */
+    uint64_t nudge_ns;               /* 0 unless `current` is failing */
+    struct rpc_grpc_core *successor; /* NULL unless `current` is failing */
+    uint64_t successor_ns;           /* when it was made */
 };
 
 /* ---- arguments ---- */
@@ -156,10 +162,21 @@ static bool is_name(const char *address)
 
 /* ---- lifecycle ---- */
 
-static grpc_channel *create(struct rpc_transport_channel *c)
+static struct rpc_grpc_core *create(struct rpc_transport_channel *c)
 {
     const grpc_channel_args args = {c->n_args, c->args};
-    return grpc_channel_create(c->target, c->credentials, &args);
+    struct rpc_grpc_core *core = chassis_base_alloc(sizeof *core);
+    core->channel = grpc_channel_create(c->target, c->credentials, &args);
+    atomic_init(&core->refs, 1);
+    return core;
+}
+
+void rpc_grpc_core_unref(struct rpc_grpc_core *core)
+{
+    if (atomic_fetch_sub(&core->refs, 1) == 1) {
+        grpc_channel_destroy(core->channel);
+        free(core);
+    }
 }
 
 struct rpc_transport_channel *rpc_grpc_channel_new(struct rpc_poller *poller,
@@ -183,7 +200,7 @@ struct rpc_transport_channel *rpc_grpc_channel_new(struct rpc_poller *poller,
 
 static void drop_current(struct rpc_transport_channel *c)
 {
-    grpc_channel_destroy(c->current);
+    rpc_grpc_core_unref(c->current);
     while (c->n_methods != 0) {
         free(c->methods[--c->n_methods].path);
     }
@@ -192,7 +209,7 @@ static void drop_current(struct rpc_transport_channel *c)
 static void drop_successor(struct rpc_transport_channel *c)
 {
     if (c->successor != NULL) {
-        grpc_channel_destroy(c->successor);
+        rpc_grpc_core_unref(c->successor);
         c->successor = NULL;
     }
 }
@@ -215,9 +232,9 @@ struct rpc_poller *rpc_grpc_channel_poller(const struct rpc_transport_channel *c
 
 /* ---- connecting ---- */
 
-static grpc_connectivity_state state_of(grpc_channel *channel)
+static grpc_connectivity_state state_of(const struct rpc_grpc_core *core)
 {
-    return grpc_channel_check_connectivity_state(channel, 0);
+    return grpc_channel_check_connectivity_state(core->channel, 0);
 }
 
 bool rpc_grpc_is_connected(struct rpc_transport_channel *c)
@@ -258,7 +275,7 @@ static void seek_successor(struct rpc_transport_channel *c)
         drop_successor(c);
         c->successor = create(c);
         c->successor_ns = now_ns;
-        grpc_channel_check_connectivity_state(c->successor, 1);
+        grpc_channel_check_connectivity_state(c->successor->channel, 1);
     }
 }
 
@@ -271,7 +288,7 @@ static void nudge(struct rpc_transport_channel *c)
         return;
     }
     if (c->nudge_ns != 0) {
-        grpc_channel_reset_connect_backoff(c->current);
+        grpc_channel_reset_connect_backoff(c->current->channel);
     }
     c->nudge_ns = now_ns + NUDGE_MS * CHASSIS_NS_PER_MS;
 }
@@ -291,7 +308,7 @@ static void *method_handle(struct rpc_transport_channel *c, const char *path)
     }
     struct method *m = &c->methods[c->n_methods++];
     m->path = chassis_base_strdup(path);
-    m->handle = grpc_channel_register_call(c->current, m->path, c->authority, NULL);
+    m->handle = grpc_channel_register_call(c->current->channel, m->path, c->authority, NULL);
     return m->handle;
 }
 
@@ -300,12 +317,12 @@ static grpc_call *create_call(struct rpc_transport_channel *c, const char *path)
     const gpr_timespec never = gpr_inf_future(GPR_CLOCK_MONOTONIC);
     void *handle = method_handle(c, path);
     if (handle != NULL) {
-        return grpc_channel_create_registered_call(c->current, NULL, GRPC_PROPAGATE_DEFAULTS,
-                                                   c->poller->cq, handle, never, NULL);
+        return grpc_channel_create_registered_call(
+            c->current->channel, NULL, GRPC_PROPAGATE_DEFAULTS, c->poller->cq, handle, never, NULL);
     }
     grpc_slice method = grpc_slice_from_copied_string(path);
     grpc_slice host = grpc_slice_from_copied_string(c->authority);
-    grpc_call *call = grpc_channel_create_call(c->current, NULL, GRPC_PROPAGATE_DEFAULTS,
+    grpc_call *call = grpc_channel_create_call(c->current->channel, NULL, GRPC_PROPAGATE_DEFAULTS,
                                                c->poller->cq, method, &host, never, NULL);
     grpc_slice_unref(host);
     grpc_slice_unref(method);
@@ -313,7 +330,7 @@ static grpc_call *create_call(struct rpc_transport_channel *c, const char *path)
 }
 
 grpc_call *rpc_grpc_channel_call(struct rpc_transport_channel *c, const char *path,
-                                 uint64_t *ret_connecting_ns)
+                                 uint64_t *ret_connecting_ns, struct rpc_grpc_core **ret_core)
 {
     pthread_mutex_lock(&c->lock);
     grpc_connectivity_state state = state_of(c->current);
@@ -333,6 +350,8 @@ grpc_call *rpc_grpc_channel_call(struct rpc_transport_channel *c, const char *pa
     bool waits = state == GRPC_CHANNEL_IDLE || state == GRPC_CHANNEL_CONNECTING;
     *ret_connecting_ns = waits ? c->connecting_ns : 0;
     grpc_call *call = create_call(c, path);
+    atomic_fetch_add(&c->current->refs, 1);
+    *ret_core = c->current;
     pthread_mutex_unlock(&c->lock);
     return call;
 }

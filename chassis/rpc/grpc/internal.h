@@ -37,8 +37,10 @@ void rpc_grpc_reconnect(struct rpc_transport_channel *channel);
 bool rpc_grpc_name_agent(char *ret_text, size_t size);
 void rpc_grpc_channel_free(struct rpc_transport_channel *channel);
 struct rpc_poller *rpc_grpc_channel_poller(const struct rpc_transport_channel *channel);
+struct rpc_grpc_core; /* a channel of the core; a call has a reference to its own */
 grpc_call *rpc_grpc_channel_call(struct rpc_transport_channel *channel, const char *path,
-                                 uint64_t *ret_connecting_ns);
+                                 uint64_t *ret_connecting_ns, struct rpc_grpc_core **ret_core);
+void rpc_grpc_core_unref(struct rpc_grpc_core *core);
 
 /* call.c */
 enum rpc_origin rpc_grpc_origin(int grpc_code, struct chassis_view text, bool has_metadata);
