@@ -451,7 +451,9 @@ void *loop_main(void *data)
     }
     chassis_os_caller_runs_allow(false);
     loop_leave(loop);
-    if (os_fibers_are_open()) {
+    if (os_fibers_exist()) {
+        chassis_os_pool_run_beyond(loop->short_tasks.pool, os_fibers_close);
+    } else if (os_fibers_are_open()) {
         os_fibers_close();
     }
     loop_standbys_join(loop);

@@ -296,7 +296,7 @@ bool os_fibers_are_open(void)
 
 bool os_fibers_exist(void)
 {
-    return own != NULL && own->n_alive != 0;
+    return own != NULL && (own->n_alive != 0 || (own->io != NULL && own->io->is_busy()));
 }
 
 bool os_fibers_are_ready(void)

@@ -21,6 +21,7 @@ struct os_fiber_io {
     void (*send)(void); /* begins what they have asked for */
     /* poll() for up to two descriptors, which meanwhile goes on with that work. */
     void (*poll)(struct pollfd *fds, size_t n, int ms);
+    bool (*is_busy)(void); /* some may outlast its fiber, such as a cancelled call */
 };
 
 /* ---- for a thread that can have fibers ---- */
@@ -28,7 +29,7 @@ struct os_fiber_io {
 void os_fibers_open(void);
 void os_fibers_close(void); /* it first runs all to their ends */
 bool os_fibers_are_open(void);
-/* Whether some have begun and not returned. The thread must then wait by os_fibers_poll. */
+/* Whether some have not returned, or have left work. The thread must then wait by os_fibers_poll. */
 bool os_fibers_exist(void);
 bool os_fibers_are_ready(void);
 /* Returns when `fd` is readable, which is the result, when a fiber is ready, or after `ms`. */

@@ -442,6 +442,14 @@ void chassis_os_pool_leave(struct chassis_executor *executor)
     }
 }
 
+void chassis_os_pool_run_beyond(struct chassis_executor *executor, void (*run)(void))
+{
+    CHASSIS_ASSERT(current_pool == NULL);
+    current_pool = pool_of(executor);
+    run();
+    current_pool = NULL;
+}
+
 unsigned chassis_os_pool_threads(struct chassis_pool *pool)
 {
     pthread_mutex_lock(&pool->lock);

@@ -152,7 +152,7 @@ void chassis_short_tasks_run(struct chassis_short_tasks *tasks)
     tasks->pending = false;
     if (!chassis_os_pool_enter(tasks->pool)) {
         chassis_short_tasks_post_all(tasks);
-        os_fibers_resume(); /* they have begun, and cannot move */
+        chassis_os_pool_run_beyond(tasks->pool, os_fibers_resume); /* they cannot move */
     } else {
         uint64_t until_ns = chassis_os_monotonic_ns() + RUN_MS * CHASSIS_NS_PER_MS;
         struct chassis_task *task;

@@ -65,6 +65,8 @@ bool chassis_os_pool_has_backlog(
     struct chassis_executor *pool);                        /* tasks that no thread is woken for */
 bool chassis_os_pool_enter(struct chassis_executor *pool); /* false if it is full */
 void chassis_os_pool_leave(struct chassis_executor *pool);
+/* Runs the function as a guest that takes no place. */
+void chassis_os_pool_run_beyond(struct chassis_executor *pool, void (*run)(void));
 bool chassis_os_is_pool(const struct chassis_executor *executor);
 void chassis_os_pool_post_all(struct chassis_executor *pool, struct chassis_queue *tasks);
 /* Before a wait for another service: if this is a thread of a pool and a task has none, starts one. Otherwise a

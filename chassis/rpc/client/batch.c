@@ -161,19 +161,24 @@ static _Thread_local struct {
     struct rpc_reader reader;
 } of_fibers;
 
+static bool reads_for_fibers(void)
+{
+    return of_fibers.reader.lines.first != NULL;
+}
+
 static void send_for_fibers(void)
 {
     if (of_fibers.unsent.n != 0) {
         send_calls(&of_fibers.unsent, &of_fibers.reader);
     }
-    if (of_fibers.reader.lines.first != NULL) {
+    if (reads_for_fibers()) {
         rpc_lines->flush(&of_fibers.reader.lines);
     }
 }
 
 static void poll_for_fibers(struct pollfd *fds, size_t n, int ms)
 {
-    if (of_fibers.reader.lines.first != NULL) {
+    if (reads_for_fibers()) {
         rpc_lines->wait(&of_fibers.reader.lines, fds, n, ms);
     } else {
         (void)poll(fds, n, ms);
@@ -182,7 +187,7 @@ static void poll_for_fibers(struct pollfd *fds, size_t n, int ms)
 
 static void yield_for_calls(struct chassis_queue *calls)
 {
-    static const struct os_fiber_io io = {send_for_fibers, poll_for_fibers};
+    static const struct os_fiber_io io = {send_for_fibers, poll_for_fibers, reads_for_fibers};
     if (of_fibers.unsent.tail == NULL) {
         chassis_queue_init(&of_fibers.unsent);
         rpc_reader_init(&of_fibers.reader);

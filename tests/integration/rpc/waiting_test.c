@@ -6,9 +6,12 @@
 
 #include "base/dead_stack.h"
 #include "base/scope.h"
+#include "http/lines/lines.h"
 #include "lib/serve.h"
 #include "os/blocked.h"
 #include "os/fibers.h"
+#include "rpc/blocking.h"
+#include "rpc/client/client_impl.h"
 
 enum { HOUR_MS = 3600 * 1000, CALLS = 20 };
 
@@ -37,7 +40,7 @@ static void call_back(const char *name)
 }
 
 /* The request's first letter says how it waits: e(cho), p(ark), k(eep the thread) and park, s(leep), or
- * until it is w(oken). */
+ * until it is w(oken). After the last it makes no call. */
 static void on_relay(const void *handlers, struct chassis_call *call, const void *request)
 {
     char way = ((const Text *)request)->value[0], name[16];
@@ -54,7 +57,10 @@ static void on_relay(const void *handlers, struct chassis_call *call, const void
         is_asleep = true;
         test_wait_until(may_wake);
     }
-    call_back(way == 'p' || way == 'k' ? "/" RIG_SERVICE "/Park" : "/" RIG_SERVICE "/Echo");
+    if (way != 'w') {
+        call_back(way == 'p' || way == 'k' ? "/" RIG_SERVICE "/Park" : "/" RIG_SERVICE "/Echo");
+    }
+    mixed_up += chassis_check_may_block(NULL, "SQL", NULL) != 0;
     mixed_up += chassis_current() != call || scope_current != scope || os_thread_id() != thread ||
                 dead_stack_below(__builtin_frame_address(0)).size == 0;
     runs++;
@@ -219,6 +225,64 @@ static void a_deadline_and_a_stop_end_the_wait_of_a_fiber(void **state)
     start_front(2);
 }
 
+/* The attempts that their callers have left behind. */
+static bool has_stuck_attempt(struct chassis_client *client)
+{
+    pthread_mutex_lock(&client->lock);
+    bool has = client->balancer.endpoints[0]->stuck_bytes != 0;
+    pthread_mutex_unlock(&client->lock);
+    return has;
+}
+
+/* False if a busy machine has sent the call to a worker. */
+static bool start_on_fiber(const char *way, uint64_t *ret_id, struct result *r)
+{
+    test_wait_until(ask(&fiber, "e", &on_fiber) == 1 && http_lines_dialing == 0);
+    unsigned before = on_fiber, parked = probe_parked();
+    result_init(r);
+    chassis_client_call_bytes(front.client, fiber.path, V(test_json("\n\1%s", way)),
+                              &(struct chassis_call_options){.ret_id = ret_id}, on_reply, r);
+    test_wait_until(is_asleep || probe_parked() > parked);
+    return on_fiber != before;
+}
+
+/* Its call is cancelled while the thread is away, so the fiber returns before its line is told. */
+static void the_last_fiber_leaves_no_call_behind(void **state)
+{
+    struct result parked, sleeper;
+    uint64_t id;
+    start_on_fiber("p", &id, &parked);
+    start_on_fiber("w", NULL, &sleeper);
+    chassis_client_cancel(front.client, id);
+    assert_int_equal(result_wait(&parked), CHASSIS_CANCELLED);
+    test_wait_until(probe_parked() == 0 || has_stuck_attempt(back.client));
+    may_wake = true;
+    assert_ok(result_wait(&sleeper));
+    test_wait_until(probe_parked() == 0 && !has_stuck_attempt(back.client));
+}
+
+static void a_fiber_may_block_although_the_workers_are_all_busy(void **state)
+{
+    struct result first, others[2];
+    uint64_t id;
+    rig_stop(&front);
+    start_front(TEST_COUNT(others));
+    unsigned n_others = 1 + start_on_fiber("p", &id, &first);
+    for (unsigned i = 0; i < n_others; i++) {
+        start(&relay, "p", 0, &others[i]);
+        test_wait_until(probe_parked() == i + 2);
+    }
+    unsigned before = runs;
+    chassis_client_cancel(front.client, id);
+    assert_int_equal(result_wait(&first), CHASSIS_CANCELLED);
+    test_wait_until(runs == before + 1);
+    probe_release();
+    for (unsigned i = 0; i < n_others; i++) {
+        assert_ok(result_wait(&others[i]));
+    }
+    assert_int_equal(mixed_up, 0);
+}
+
 static void a_method_that_sleeps_returns_to_threads_and_may_come_back(void **state)
 {
     unsigned tries = 0;
@@ -250,6 +314,8 @@ int main(void)
         TEST(a_pool_of_a_fixed_size_runs_all_handlers),
         TEST(handlers_wait_on_fibers_and_the_rest_on_workers),
         TEST(a_deadline_and_a_stop_end_the_wait_of_a_fiber),
+        TEST(the_last_fiber_leaves_no_call_behind),
+        TEST(a_fiber_may_block_although_the_workers_are_all_busy),
         TEST(a_method_that_sleeps_returns_to_threads_and_may_come_back),
         TEST(a_pinned_fiber_does_not_yield_and_the_loop_goes_on),
     };
