@@ -413,9 +413,10 @@ int net_tls_new(struct net_tls_context *context, bool server, struct net_tls **r
     BIO_set_init(bio, 1);
     SSL_set_bio(ssl, bio, bio);
     (server ? SSL_set_accept_state : SSL_set_connect_state)(ssl);
-    if (context->psk != NULL && context->psk->server_name != NULL) {
+    const char *name = context->psk != NULL ? context->psk->server_name : context->server_name;
+    if (name != NULL) {
         SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name,
-                 (void *)(uintptr_t)context->psk->server_name);
+                 (void *)(uintptr_t)name);
     }
     tls->ssl = ssl;
     tls->psk = context->psk;

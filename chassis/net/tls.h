@@ -37,11 +37,12 @@ enum net_tls_policy {
     NET_TLS_REPORT_CLIENT,  /* it succeeds with any: ask net_tls_client */
 };
 
-/* Zeroed at first, but for the first three members or `psk`. */
+/* Zeroed at first, but for the first four members or `psk`. */
 struct net_tls_context {
     struct chassis_auth_identity *identity;
     const struct chassis_auth_tls *files; /* in place of an identity: one version of its content */
     enum net_tls_policy policy;
+    const char *server_name; /* that a caller sends (SNI); NULL = none */
     const struct net_psk *psk;
     struct ssl_ctx_st *prepared;
     uint64_t generation; /* of the content in `prepared` */

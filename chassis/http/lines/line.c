@@ -21,6 +21,7 @@ enum {
     WRITE_BYTES = 64 << 10,
     ROUNDS_MAX = 8,         /* of reading or writing, before the other lines have their turn */
     PONG_MS = 5000,         /* as for the core's channels */
+    CONTINUATIONS_MAX = 32, /* room for all the metadata that a reply may have */
     WINDOW_BYTES = 1 << 30, /* all is read at once, and a reply has its own limit */
 };
 
@@ -204,6 +205,7 @@ static void open_session(struct http_line *line)
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);
     nghttp2_option_set_no_http_messaging(option, 1); /* it would refuse values that gRPC allows */
     nghttp2_option_set_no_closed_streams(option, 1);
+    nghttp2_option_set_max_continuations(option, CONTINUATIONS_MAX);
     rc = nghttp2_session_client_new2(&line->session, callbacks, line, option);
     CHASSIS_ASSERT(rc == 0);
     nghttp2_session_callbacks_del(callbacks);

@@ -1,4 +1,5 @@
 /* The lines of one channel. A timer on the clients' queue dials them, and looks after the idle ones. */
+#include <arpa/inet.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -256,6 +257,11 @@ static void on_timer(struct chassis_timer *timer)
 
 /* ---- the pool ---- */
 
+static bool is_address(const char *host)
+{
+    return strchr(host, ':') != NULL || inet_pton(AF_INET, host, &(struct in_addr){0}) == 1;
+}
+
 struct rpc_line_pool *line_pool_new(const struct rpc_line_pool_options *options)
 {
     const struct rpc_channel_options *o = options->channel;
@@ -283,6 +289,7 @@ struct rpc_line_pool *line_pool_new(const struct rpc_line_pool_options *options)
                         "Blocking calls that their callers wrote and read themselves.", NULL, 0);
     pool->tls.files = o->tls != NULL ? chassis_auth_tls_ref(o->tls) : NULL;
     pool->tls.policy = NET_TLS_OF_CALLER;
+    pool->tls.server_name = is_address(pool->host) ? NULL : pool->host;
     pool->timer.run = on_timer;
     pool->timer_ns = UINT64_MAX;
     pool->lock = (pthread_mutex_t)PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP;

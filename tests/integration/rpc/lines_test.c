@@ -10,7 +10,7 @@
 #include "http/lines/lines.h"
 #include "lib/metrics_page.h"
 #include "lib/serve.h"
-#include "rpc/client/client_impl.h"
+#include "rpc/client/client_call.h"
 #include "tunnel.h"
 
 enum { HOUR_MS = 3600 * 1000, CALLS = 8 };
@@ -61,6 +61,11 @@ static void on_act(const void *handlers, struct chassis_call *call, const void *
     if (strchr(letters, 'h') != NULL) {
         chassis_call_set_header(call, "X-Upper", V(" a b "));
         chassis_call_set_header(call, "x-raw-bin", chassis_view("\0\1\xff", 3));
+    }
+    for (const char *at = letters; (at = strchr(at, 'H')) != NULL; at++) {
+        static char wide[60000];
+        chassis_call_set_header(call, "x-wide",
+                                chassis_view(memset(wide, '~', sizeof wide), sizeof wide));
     }
     if (strchr(letters, 't') != NULL) {
         chassis_call_set_trailer(call, "x-end", V(""));
@@ -212,8 +217,8 @@ static void compare_ways(const char *path, const char *letters,
 
 static void caller_and_handler_see_the_same_both_ways(void **state)
 {
-    static const char *const letters[] = {"a",  "0", "h", "t",  "ht", "f", "hf", "tf",  "u",
-                                          "hu", "l", "z", "zl", "zf", "L", "zL", "\xff"};
+    static const char *const letters[] = {"a",  "0", "h", "t",  "ht", "f", "hf", "tf",   "u",
+                                          "hu", "l", "z", "zl", "zf", "L", "zL", "\xff", "HHH"};
     static const char *const others[] = {"Nothing", "Operate", "Peer", "Service", "Early", "Sum"};
     const struct chassis_pair headers[] = {{"x-one", V(" a, b ")},
                                            {"x-one", V("")},
@@ -375,6 +380,25 @@ static void a_silent_line_is_given_up_under_short_deadlines(void **state)
     tunnel_stop(&tunnel);
 }
 
+/* Another caller loses its line between the two steps of this attempt. */
+static void an_attempt_of_the_core_keeps_the_connection_that_is_replaced(void **state)
+{
+    struct rpc_wait_group group = {.pending = 1};
+    struct result r;
+    result_init(&r);
+    os_parker_init(&group.parker, OS_PARK_FOR_ANSWER);
+    struct rpc_unary *u =
+        rpc_unary_start(rig.client, &(struct rpc_request){.path = act.path, .waiter = &group},
+                        &(struct chassis_call_options){.timeout_ms = 20000}, on_reply, &r);
+    assert_true(rpc_unary_open_attempt(u, NULL));
+    rpc_client_transport->reconnect(u->main.op.channel->channel);
+    rpc_lane_send(&u->main);
+    os_park(&group.parker, UINT64_MAX);
+    assert_int_equal(u->attempts, 1);
+    rpc_unary_collect(u);
+    assert_ok(r.code);
+}
+
 /* The request fills the buffers of its line. */
 static void a_caller_leaves_a_full_line_at_its_deadline(void **state)
 {
@@ -472,6 +496,7 @@ int main(void)
         TEST(a_call_after_a_restart_is_not_lost_on_an_idle_line),
         TEST(after_a_silent_line_the_next_attempt_gets_a_new_connection),
         TEST(a_silent_line_is_given_up_under_short_deadlines),
+        TEST(an_attempt_of_the_core_keeps_the_connection_that_is_replaced),
         TEST(a_caller_leaves_a_full_line_at_its_deadline),
         TEST(callers_beyond_the_limit_of_lines_use_the_core),
         TEST(an_idle_line_ends_with_its_server),

@@ -2,6 +2,7 @@
 #include "fixture.h"
 
 #include "auth/identity.h"
+#include "http/lines/internal.h"
 #include "lib/system.h"
 
 static struct chassis_auth_identity *identity; /* of the server */
@@ -107,10 +108,38 @@ static void answers_of_one_turn_reach_every_connection_by_tls(void **state)
     answer_together(&(struct chassis_client_options){.tls = &nobody});
 }
 
+static bool has_hello_with(const char *address, const char *server_name, const char *text)
+{
+    const struct rpc_channel_options channel = {
+        .address = address, .server_name = server_name, .tls = chassis_auth_identity_ref(identity)};
+    struct rpc_line_pool *pool =
+        line_pool_new(&(struct rpc_line_pool_options){.channel = &channel, .user_agent = "test"});
+    char hello[4096];
+    int fds[2];
+    assert_ok(socketpair(AF_UNIX, SOCK_STREAM, 0, fds));
+    line_free(line_new(pool, fds[0]));
+    ssize_t len = recv(fds[1], hello, sizeof hello, 0);
+    assert_true(len > 0);
+    close(fds[1]);
+    line_pool_free(pool);
+    chassis_auth_identity_unref(channel.tls);
+    return memmem(hello, (size_t)len, text, strlen(text)) != NULL;
+}
+
+/* A proxy that passes TLS through chooses the server by that name (RFC 6066, 3). */
+static void a_line_names_its_server_as_the_core_does(void **state)
+{
+    assert_true(has_hello_with("shop.example:443", NULL, "shop.example"));
+    assert_true(has_hello_with("127.0.0.1:443", "shop.example", "shop.example"));
+    assert_false(has_hello_with("127.0.0.1:443", NULL, "127.0.0.1"));
+    assert_false(has_hello_with("[2001:db8::1]:443", NULL, "2001:db8"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST_OWN_SERVER(the_client_certificate_is_the_identity),
+        cmocka_unit_test(a_line_names_its_server_as_the_core_does),
         TEST(answers_of_one_turn_reach_every_connection),
         TEST_OWN_SERVER(answers_of_one_turn_reach_every_connection_by_tls),
     };
