@@ -22,18 +22,33 @@ void chassis_secret_wipe(struct chassis_buf *secret)
     chassis_auth_wipe(secret);
 }
 
+#define LOWER "abcdefghijklmnopqrstuvwxyz"
+#define UPPER "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define OTHER "0123456789._-"
+
+enum { WORD_MAX = 24 }; /* a longer run of letters and digits is hardly a word */
+
+const char *chassis_auth_show_secret_name(const char *name)
+{
+    bool is_plain =
+        name[strspn(name, LOWER OTHER "/")] == '\0' || name[strspn(name, UPPER OTHER)] == '\0';
+    for (const char *word = name; is_plain && *word != '\0'; word++) {
+        is_plain = strcspn(word, "._-/") <= WORD_MAX;
+    }
+    return is_plain ? name : "(not shown: this name may be the secret itself)";
+}
+
 /* A name is one word: no path, no hidden file, nothing that could leave the directory. */
 static int check_name(const char *name, struct chassis_error *err)
 {
-    static const char allowed[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+    static const char allowed[] = LOWER UPPER OTHER;
     if (name[0] == '\0' || name[0] == '.' || strstr(name, "..") != NULL ||
         name[strspn(name, allowed)] != '\0' || strlen(name) > 128) {
         return chassis_error_set(
             err, CHASSIS_INVALID_ARGUMENT,
             "bad secret name '%.128s': up to 128 letters, digits, '-', '_' and "
             "single '.'",
-            name);
+            chassis_auth_show_secret_name(name));
     }
     return 0;
 }
@@ -71,8 +86,8 @@ static int file_get(struct chassis_secret_store *base, const char *name,
     struct chassis_buf secret = {0};
     rc = chassis_auth_file_read(path, AUTH_FORBIDDEN_GIVEN, &secret, err);
     if (rc == -ENOENT) {
-        return chassis_error_set(err, CHASSIS_NOT_FOUND, "no secret '%s' in '%s'", name,
-                                 store->where);
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "no secret '%s' in '%s'",
+                                 chassis_auth_show_secret_name(name), store->where);
     }
     if (rc != 0) {
         return rc;
@@ -101,8 +116,9 @@ static int environment_get(struct chassis_secret_store *base, const char *name,
     }
     const char *value = getenv((const char *)variable.data);
     if (value == NULL) {
+        const char *shown = chassis_auth_show_secret_name(name);
         rc = chassis_error_set(err, CHASSIS_NOT_FOUND, "no secret '%s': variable %s is not set",
-                               name, (const char *)variable.data);
+                               shown, shown == name ? (const char *)variable.data : "of that name");
     } else {
         struct chassis_buf secret = {0};
         chassis_buf_append_str(&secret, value);

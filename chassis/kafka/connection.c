@@ -1,5 +1,6 @@
 #include "kafka/connection.h"
 
+#include <ctype.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,6 +27,7 @@ struct kafka_connection {
     pthread_mutex_t mutex; /* guards the fields below */
     uint64_t login_failed_ns, renewed_ns;
     char failure[KAFKA_TEXT_SIZE];
+    char secret_failure[CHASSIS_ERROR_TEXT_MAX]; /* why the secret was unusable when last read */
 };
 
 int kafka_thread_start(const char *name, void *(*run)(void *data), void *data,
@@ -59,22 +61,40 @@ void *kafka_connection_get_owner(const struct kafka_connection *c)
 
 /* --- failures --- */
 
-/* Before 2.6.1 the library repeats its nonce, which Kafka 4 reports as invalid credentials. */
-static const char *advise_on_login(const char *failure)
+/* The likely cause of a failure whose text does not give it, or "". */
+static const char *guess_cause(const struct kafka_access *a, const char *failure)
 {
-    bool is_likely = rd_kafka_version() < 0x02060100 &&
-                     strstr(failure, "SASL authentication error") != NULL &&
-                     strstr(failure, "SCRAM") != NULL;
-    return is_likely ? "SCRAM with Kafka 4 needs librdkafka 2.6.1, and this one is older: " : "";
+    if (!a->tls && strstr(failure, "Disconnected while requesting ApiVersion") != NULL) {
+        return "this port may need TLS: ";
+    }
+    if (a->tls && strstr(failure, "unexpected eof") != NULL &&
+        strstr(failure, "SSL_HANDSHAKE") != NULL) {
+        return "this port may have no TLS: ";
+    }
+    if (a->mechanism == NULL && strstr(failure, "might require SASL") != NULL) {
+        return "this port may need a login: ";
+    }
+    if (strstr(failure, "alert bad certificate") != NULL ||
+        strstr(failure, "alert certificate required") != NULL) {
+        return "the broker wants a client certificate that it trusts: ";
+    }
+    /* Before 2.6.1 the library repeats its nonce, which Kafka 4 reports as invalid credentials. */
+    if (rd_kafka_version() < 0x02060100 && strstr(failure, "SASL authentication error") != NULL &&
+        strstr(failure, "SCRAM") != NULL) {
+        return "SCRAM with Kafka 4 needs librdkafka 2.6.1, and this one is older: ";
+    }
+    return "";
 }
 
+/* A broker that wants TLS or a login just hangs up, which the library logs as no error. */
 static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text)
 {
     struct kafka_connection *c = rd_kafka_opaque(rk);
     char failure[KAFKA_TEXT_SIZE];
-    if (strcmp(facility, "FAIL") == 0 && level <= LOG_ERR) {
+    const char *cause = strcmp(facility, "FAIL") == 0 ? guess_cause(&c->access, text) : NULL;
+    if (cause != NULL && (level <= LOG_ERR || cause[0] != '\0')) {
         bool is_login = strstr(text, "SASL") != NULL;
-        snprintf(failure, sizeof failure, "%s%s", advise_on_login(text), text);
+        snprintf(failure, sizeof failure, "%s%s", cause, text);
         text = failure;
         pthread_mutex_lock(&c->mutex);
         memcpy(c->failure, failure, sizeof failure);
@@ -95,6 +115,9 @@ bool kafka_connection_get_failure(struct kafka_connection *c, char out[KAFKA_TEX
 {
     pthread_mutex_lock(&c->mutex);
     memcpy(out, c->failure, KAFKA_TEXT_SIZE);
+    if (c->failure[0] != '\0' && c->secret_failure[0] != '\0') {
+        snprintf(out, KAFKA_TEXT_SIZE, "%.250s; %.250s", c->secret_failure, c->failure);
+    }
     pthread_mutex_unlock(&c->mutex);
     return out[0] != '\0';
 }
@@ -121,11 +144,29 @@ static void wipe_password(struct chassis_buf *password)
     chassis_buf_fini(password);
 }
 
+static void trim_token(struct chassis_buf *token)
+{
+    size_t start = 0;
+    while (token->len != 0 && isspace(token->data[token->len - 1])) {
+        token->len--;
+    }
+    while (start < token->len && isspace(token->data[start])) {
+        start++;
+    }
+    if (start != 0) {
+        token->len -= start;
+        memmove(token->data, token->data + start, token->len);
+    }
+}
+
 /* Gives a C string. A token is checked here, because the library's refusal would quote it. */
 static int read_password(const struct kafka_access *a, struct chassis_buf *password,
                          struct chassis_error *err)
 {
     CHASSIS_TRY(a->read_password(a->data, password, err));
+    if (has_token(a)) {
+        trim_token(password);
+    }
     bool is_valid = password->len != 0;
     for (size_t i = 0; i < password->len; i++) {
         is_valid = is_valid && password->data[i] > ' ' && password->data[i] <= '~';
@@ -159,14 +200,35 @@ static bool claim_renewal(struct kafka_connection *c)
     return is_due;
 }
 
+/* `why` is NULL if the secret is usable. The log gets it before the old token expires. */
+static void note_secret(struct kafka_connection *c, const struct chassis_error *why)
+{
+    char text[sizeof c->secret_failure] = "";
+    if (why != NULL) {
+        snprintf(text, sizeof text, "the login keeps its old secret: %.400s",
+                 chassis_error_text(why));
+    }
+    pthread_mutex_lock(&c->mutex);
+    bool is_new = why != NULL && strcmp(text, c->secret_failure) != 0;
+    memcpy(c->secret_failure, text, sizeof text);
+    pthread_mutex_unlock(&c->mutex);
+    if (is_new && c->options.log != NULL) {
+        c->options.log(c->options.log_data, LOG_ERR, "SASL", text);
+    }
+}
+
 /* A secret that cannot be read may be half replaced, so the old one stays. */
 void kafka_connection_renew_login(struct kafka_connection *c)
 {
     const struct kafka_access *a = &c->access;
+    if (a->mechanism == NULL || !claim_renewal(c)) {
+        return;
+    }
     struct chassis_buf password = {0};
-    struct chassis_error ignored = {0};
-    if (a->mechanism != NULL && claim_renewal(c) && read_password(a, &password, &ignored) == 0 &&
-        password.data[0] != '\0') {
+    struct chassis_error why = {0};
+    int rc = read_password(a, &password, &why);
+    note_secret(c, rc != 0 ? &why : NULL);
+    if (rc == 0 && password.data[0] != '\0') {
         const char *text = (const char *)password.data;
         if (has_token(a)) {
             (void)set_token(c->rk, text);
@@ -224,6 +286,25 @@ static int set_access(rd_kafka_conf_t *conf, const struct kafka_access *a, const
     return rc;
 }
 
+/* The library names its own properties, and no file. */
+static int describe_refusal(const struct kafka_access *a, const char *why,
+                            struct chassis_error *err)
+{
+    if (a->ca != NULL && strstr(why, "ssl.ca.location") != NULL) {
+        return chassis_error_set(err, CHASSIS_CONFIG, "read Kafka's authorities in '%s' as PEM: %s",
+                                 a->ca, why);
+    }
+    if (a->certificate != NULL && a->key != NULL &&
+        (strstr(why, "ssl.certificate.location") != NULL ||
+         strstr(why, "ssl.key.location") != NULL)) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "Kafka's client cannot use the certificate '%s' with the key "
+                                 "'%s', and a warning in the log says why: %s",
+                                 a->certificate, a->key, why);
+    }
+    return chassis_error_set(err, CHASSIS_CONFIG, "configure the client of Kafka: %s", why);
+}
+
 static int start_client(struct kafka_connection *c, const char *password, struct chassis_error *err)
 {
     const struct kafka_connection_options *o = &c->options;
@@ -237,7 +318,7 @@ static int start_client(struct kafka_connection *c, const char *password, struct
     c->rk = rd_kafka_new(o->type, o->conf, why, sizeof why);
     bool is_attached = kafka_handshakes_end_attaching();
     if (c->rk == NULL) {
-        return chassis_error_set(err, CHASSIS_CONFIG, "configure the client of Kafka: %s", why);
+        return describe_refusal(&c->access, why, err);
     }
     if (!is_attached) {
         snprintf(why, sizeof why, "it has its own OpenSSL, so a new certificate needs a restart");

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "auth/secret_url.h"
 #include "runtime/internal.h"
 
 /* These functions cannot return an error. Exceeding a limit is a bug in the service, and shows at
@@ -275,8 +276,8 @@ int chassis_secret(struct chassis *c, const char *name, struct chassis_buf *ret_
         }
     }
     return chassis_error_set(err, CHASSIS_NOT_FOUND,
-                             "no secret '%s': none of the %u secret stores has it", name,
-                             c->n_secret_stores);
+                             "no secret '%s': none of the %u secret stores has it",
+                             chassis_auth_show_secret_name(name), c->n_secret_stores);
 }
 
 int chassis_runtime_secret(struct chassis *c, const char *store, const char *name,

@@ -303,7 +303,7 @@ static void report_problems(struct member *m, uint64_t now_ns)
     if (!is_steady && (m->join_failure.code != 0 ||
                        now_ns > m->unassigned_ns + JOIN_TOLERATED_MS * CHASSIS_NS_PER_MS)) {
         kafka_add_problem(&why, "the subscription to '%s%s%s' gets no events: %s", g->topic,
-                          g->name != NULL ? "/" : "", name,
+                          g->name != NULL ? "/" : "", g->name != NULL ? g->id : "",
                           m->join_failure.code != 0 ? m->join_failure.text
                                                     : "Kafka has not assigned its partitions");
     }

@@ -363,8 +363,9 @@ void kafka_settings_check(const struct kafka_settings *s, const char *url_key,
                                              "the token, and no user\n");
         }
     } else if ((s->user == NULL) != (s->password_secret == NULL)) {
-        chassis_buf_append_str(problems,
-                               KAFKA_KEY "user: user and password_secret belong together\n");
+        chassis_buf_append_str(
+            problems, KAFKA_KEY
+            "user: user and password_secret belong together, unless mechanism is oauthbearer\n");
     }
     if ((s->certificate == NULL) != (s->key == NULL)) {
         chassis_buf_append_str(problems,

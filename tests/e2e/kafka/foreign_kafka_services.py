@@ -247,15 +247,16 @@ def tls_and_a_login(running, kafka, authority):
     flags = [TABLE, f"{KEY}user=shop", f"{KEY}password_secret=kafka", f"--secrets.main.url=file://{secrets}"]
     trusting = [*flags, f"{KEY}ca={authority.ca}"]
     stranger = start(running, "stranger", url, *flags)
-    secure = start(running, "secure", url, *trusting, types="order.secret", group="secure")
+    secure = start(running, "secure", url, *trusting, f"{KEY}group_prefix=prod.", types="order.secret",
+                   group="secure")
     stranger.reports("publishing", "certificate verify failed")
     secure.reports("subscriptions", "Invalid username or password")
     stranger.server.process.terminate()
     kafka.allow("shop", TOPIC, "orders", "read", "write")
     kafka.allow("shop", TOPIC, "dead-letters", "write")
     (secrets / "kafka").write_text("right-word")
-    secure.reports("subscriptions", "Group authorization failed")
-    kafka.allow("shop", GROUP, "secure", "read")
+    secure.reports("subscriptions", "orders/prod.secure", "Group authorization failed")
+    kafka.allow("shop", GROUP, "prod.secure", "read")
     secure.publish("order.secret", b"hello")
     secure.event(data=b"hello")
     check("-word" not in secure.wait_healthy().output(), "TLS, a password that has changed, and few rights")
