@@ -91,6 +91,9 @@ void drs_connector_report(struct drs_connector *c, const struct chassis_error *f
 void drs_connector_report_start(struct drs_connector *c);
 /* Replaces the warnings about the other side's settings, which are a line each. */
 void drs_connector_advise(struct drs_connector *c, const char *lines);
+/* Advice that the changes give cause for. It stands beside the former, and ends when that is replaced. */
+void drs_connector_advise_on_sharing(struct drs_connector *c, const char *text);
+void drs_connector_advise_on_delay(struct drs_connector *c, const char *text);
 /* The warning stays until the next one. */
 void drs_connector_warn(struct drs_connector *c, const char *format, ...) CHASSIS_PRINTF(2, 3);
 /* The same, but drs_connector_end_warning with that label ends it too. */

@@ -87,6 +87,18 @@ static void set_warning(struct drs_connector *c, char *field, const char *text)
 void drs_connector_advise(struct drs_connector *c, const char *lines)
 {
     set_warning(c, c->report.advice, lines);
+    set_warning(c, c->report.sharing, "");
+    set_warning(c, c->report.delay, "");
+}
+
+void drs_connector_advise_on_sharing(struct drs_connector *c, const char *text)
+{
+    set_warning(c, c->report.sharing, text);
+}
+
+void drs_connector_advise_on_delay(struct drs_connector *c, const char *text)
+{
+    set_warning(c, c->report.delay, text);
 }
 
 void drs_connector_report_gap(struct drs_connector *c, const char *text)

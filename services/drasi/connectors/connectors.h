@@ -55,6 +55,8 @@ struct drs_connector_status {
     char error[CHASSIS_ERROR_TEXT_MAX];   /* "" = none */
     char warning[CHASSIS_ERROR_TEXT_MAX]; /* "" = none */
     char advice[CHASSIS_ERROR_TEXT_MAX];  /* about the other side's settings, a line each */
+    char sharing[CHASSIS_ERROR_TEXT_MAX]; /* advice: different things have one name */
+    char delay[CHASSIS_ERROR_TEXT_MAX];   /* advice: changes come late */
     char gap[CHASSIS_ERROR_TEXT_MAX];     /* what the other side has dropped unread */
 };
 

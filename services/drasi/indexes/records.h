@@ -24,6 +24,8 @@ enum {
 };
 /* A warning of a source with these words is repeated by its queries that have timers. */
 #define DRS_EARLY_TIMERS "so timers may run early"
+/* Likewise in a warning of a source whose only topics are those of heartbeats. */
+#define DRS_NO_TABLES "finds no topic of a table"
 /* Debezium begins the name of a connector's topic of heartbeats with this. */
 #define DRS_HEARTBEAT_PREFIX "__debezium-heartbeat."
 enum drs_kind { DRS_KIND_SOURCE = 1, DRS_KIND_CONTAINER, DRS_KIND_QUERY, DRS_KIND_REACTION };

@@ -129,7 +129,12 @@ bool heartbeats_find_silence(struct heartbeats *h, const int64_t *reached, const
 void heartbeats_report_state(const struct heartbeats *h)
 {
     struct chassis_error failure = {0};
-    if (h->silent != NULL) {
+    if (h->silent != NULL && h->silent->n_partitions == 0) {
+        chassis_error_set(&failure, CHASSIS_NOT_FOUND,
+                          "topic '%s' does not exist: its name must end with the connector's "
+                          "topic.prefix, and the connector must run with heartbeat.interval.ms",
+                          h->silent->name);
+    } else if (h->silent != NULL) {
         chassis_error_set(&failure, CHASSIS_UNAVAILABLE,
                           "topic '%s' gets no heartbeats, so Debezium's connector has failed, is "
                           "paused or lacks heartbeat.interval.ms: see its status in Kafka Connect",

@@ -86,7 +86,12 @@ static int check_topics(struct source *s, struct chassis_error *err)
 {
     const struct kafka_client *k = &s->client;
     struct chassis_buf advice = {0};
+    const char *lead = "the source " DRS_NO_TABLES ": ";
+    bool is_first = true;
     int rc = 0;
+    for (const struct kafka_topic *t = k->topics; t < k->topics + k->n_topics; t++) {
+        lead = t->n_partitions != 0 && !heartbeats_are_in(t) ? "" : lead;
+    }
     for (const struct kafka_topic *t = k->topics; rc == 0 && t < k->topics + k->n_topics; t++) {
         if (t->n_partitions != 0 || (heartbeats_are_in(t) && k->n_partitions != 0)) {
             continue;
@@ -95,12 +100,12 @@ static int check_topics(struct source *s, struct chassis_error *err)
             find_slot(&s->feed.state, name_of(t, 0)) < count_slots(&s->feed.state)) {
             rc = chassis_error_set(err, CHASSIS_NOT_FOUND, "topic '%s' does not exist", t->name);
         }
-        bool is_first = advice.len == 0;
-        chassis_buf_printf(
-            &advice, "%stopic '%s' does not exist yet%s", is_first ? "" : "\n", t->name,
-            is_first
-                ? ". If its table has rows and was added to a running connector, " DRS_LACKS_REMEDY
-                : "");
+        chassis_buf_printf(&advice, "%stopic '%s' does not exist yet%s", is_first ? lead : "\n",
+                           t->name,
+                           is_first ? ". If its table has rows, check the name. If the table was "
+                                      "added to a running connector, " DRS_LACKS_REMEDY
+                                    : "");
+        is_first = false;
     }
     drs_connector_advise(s->connector, rc == 0 && advice.len != 0 ? (char *)advice.data : "");
     chassis_buf_fini(&advice);

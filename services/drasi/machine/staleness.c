@@ -148,6 +148,8 @@ void drs_staleness(const struct drs_plan *plan, bool piped, const struct drs_res
     } else if (progress->held && !progress->awaited &&
                (!progress->loaded || source->state == DRS_STATE_STARTING)) {
         state = "is being loaded again: the query keeps its rows until that is done";
+    } else if (strstr(chassis_arena_text(arena, source->warnings), DRS_NO_TABLES) != NULL) {
+        state = DRS_NO_TABLES ", so the query gets no rows from it: see its status";
     } else if (plan->query->clock.has_timers &&
                strstr(chassis_arena_text(arena, source->warnings), DRS_EARLY_TIMERS) != NULL) {
         state = "may have a delay that Drasi cannot see, " DRS_EARLY_TIMERS ": see its status";

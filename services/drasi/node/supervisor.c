@@ -64,6 +64,13 @@ static void reported(struct chassis_proposal *proposal)
     }
 }
 
+static const char *join_texts(struct chassis_arena *arena, const char *first, const char *between,
+                              const char *second)
+{
+    return chassis_arena_printf(arena, "%s%s%s", first,
+                                first[0] != '\0' && second[0] != '\0' ? between : "", second);
+}
+
 static void on_status(void *data, const struct drs_connector_spec *spec,
                       const struct drs_connector_status *status)
 {
@@ -73,10 +80,11 @@ static void on_status(void *data, const struct drs_connector_spec *spec,
     }
     struct report *report = chassis_base_zalloc(sizeof *report);
     chassis_arena_init(&report->arena, NULL, 0, 0);
-    const char *incident = chassis_arena_printf(
-        &report->arena, "%s%s%s", status->gap,
-        status->gap[0] != '\0' && status->warning[0] != '\0' ? ". Also, " : "", status->warning);
-    bool both = incident[0] != '\0' && status->advice[0] != '\0';
+    struct chassis_arena *arena = &report->arena;
+    const char *incident = join_texts(arena, status->gap, ". Also, ", status->warning);
+    const char *lines = join_texts(arena, incident, "\n", status->advice);
+    lines = join_texts(arena, lines, "\n", status->sharing);
+    lines = join_texts(arena, lines, "\n", status->delay);
     report->resource = spec->id;
     report->command = (struct drs_report){
         .kind = spec->role,
@@ -85,9 +93,8 @@ static void on_status(void *data, const struct drs_connector_spec *spec,
         .state = status->state,
         .error = chassis_arena_copy(&report->arena, chassis_view_str(status->error)),
         /* A final line break says that the first line is an incident, and no advice. */
-        .warnings = chassis_view_str(chassis_arena_printf(&report->arena, "%s%s%s%s", incident,
-                                                          both ? "\n" : "", status->advice,
-                                                          incident[0] != '\0' ? "\n" : "")),
+        .warnings = chassis_view_str(
+            chassis_arena_printf(arena, "%s%s", lines, incident[0] != '\0' ? "\n" : "")),
     };
     drop_reports(s, spec->id);
     chassis_list_append(&s->reports, &report->link);

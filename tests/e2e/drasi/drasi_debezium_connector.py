@@ -84,6 +84,28 @@ def timers_wait_for_heartbeats(running):
     check(rest.node.output().count("loading") == 1, "their topic was taken out without a load")
 
 
+def misspelt_topics_are_named(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running, ["--drasi.sources.timeout=1s"])
+    add(broker, {"serverName": "erp"}, {"ts_ms": now_ms()}, HEARTBEATS)
+    add(broker, {"id": "a"}, event("r", {"id": "a", "v": 1}))
+    rest.source("lost", "Debezium", brokers=[broker.url], topics=["ordres", HEARTBEATS])
+    rest.query("empty", ORDERS, ["lost"], wait=False)
+    says(rest, "continuousQueries", "empty", "finds no topic of a table")
+    rest.source("deaf", "Debezium", brokers=[broker.url], topics=["orders", HEARTBEATS + "s"])
+    says(rest, "sources", "deaf", f"topic '{HEARTBEATS}s' does not exist")
+
+    rest.source("shop", "Debezium", brokers=[broker.url], topics=["orders", "lnies"])
+    rest.query("q", ORDERS, ["shop"])
+    rest.query("unpaid", UNPAID, ["shop"])
+    check("no topic" not in warnings_of(rest, "continuousQueries", "q"), "one table may be empty")
+    add(broker, {"id": "a"}, event("c", {"id": "a", "v": "new"}, db="other", ts_ms=now_ms()))
+    wait_for("an alarm", lambda: rest.rows("unpaid"), 90)
+    add(broker, {"id": "b"}, event("c", {"id": "b", "v": 1}, ts_ms=EARLIER_MS))
+    says(rest, "sources", "shop", "s old when it entered the log")
+    warnings = warnings_of(rest, "sources", "shop")
+    check("'lnies' does not exist" in warnings and "share a label" in warnings, "no warning hides another")
+
+
 def of_postgres(op, key, v, commit, transaction, lsn, ts_ms=EARLIER_MS, **more):
     row = {"id": key, "v": v}
     return event(op, *([None, row] if op == "d" else [row]), connector="postgresql", schema="public",
@@ -260,7 +282,7 @@ def texts_that_compare_otherwise_warn(running):
         check(words in warnings if words else not warnings, f"{label}, {condition}: '{warnings}'")
 
 
-main(timers_wait_for_heartbeats, repeated_events_of_postgres_are_skipped,
+main(timers_wait_for_heartbeats, misspelt_topics_are_named, repeated_events_of_postgres_are_skipped,
      repeated_events_of_mysql_are_skipped, new_events_are_not_skipped_in_silence,
-     repeated_events_on_a_stream_are_skipped,
-     an_added_topic_needs_a_snapshot, cascades_of_mysql_warn, texts_that_compare_otherwise_warn)
+     repeated_events_on_a_stream_are_skipped, an_added_topic_needs_a_snapshot, cascades_of_mysql_warn,
+     texts_that_compare_otherwise_warn)

@@ -46,9 +46,9 @@ static void note_label(struct drs_debezium *d, const char *label, struct chassis
         }
         if (chassis_get_le64(d->labels.data + at + 8) != place) {
             d->shares_labels = true;
-            drs_connector_advise(d->connector,
-                                 "tables of several databases share a label, so truncating one "
-                                 "empties all: set 'fullNames'");
+            drs_connector_advise_on_sharing(
+                d->connector, "tables of several databases share a label, so truncating one "
+                              "empties all: set 'fullNames'");
         }
         return;
     }

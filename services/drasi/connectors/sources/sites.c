@@ -24,7 +24,7 @@ void drs_sites_apply(struct drs_sites *sites, struct drs_connector *c, const cha
                                chassis_fnv1a(site, strlen(site))};
     struct drs_sighting *last = &sites->recent[now.subject % DRS_SITES_SUBJECTS];
     if (last->subject == now.subject && last->site != now.site) {
-        drs_connector_advise(
+        drs_connector_advise_on_sharing(
             c, chassis_arena_printf(
                    arena,
                    "several sites overwrite one node: set 'bySite: true'; the subject is '%.*s'",

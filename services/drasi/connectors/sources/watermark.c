@@ -41,7 +41,7 @@ void drs_watermark_check_time(struct drs_watermark *w, const struct drs_feed_cha
              "a change was at least %lld s old when it entered the log, " DRS_EARLY_TIMERS ": "
              "check the clocks of the source, and delays before it",
              (long long)(behind_ms / 1000));
-    drs_connector_advise(w->feed->connector, text);
+    drs_connector_advise_on_delay(w->feed->connector, text);
     w->warned = true;
 }
 
