@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
+#include <sys/resource.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -20,6 +21,7 @@ enum {
     READ_BYTES = 32 << 10,
     WRITE_BYTES = 64 << 10,
     ROUNDS_MAX = 8,         /* of reading or writing, before the other lines have their turn */
+    DESCRIPTORS_SHARE = 4,  /* a line is dialed only within this part of the limit of open files */
     PONG_MS = 5000,         /* as for the core's channels */
     CONTINUATIONS_MAX = 32, /* room for all the metadata that a reply may have */
     WINDOW_BYTES = 1 << 30, /* all is read at once, and a reply has its own limit */
@@ -253,9 +255,25 @@ static int connect_unix(const char *path)
     return fd;
 }
 
+/* Lines only save time, so they leave most descriptors to connections and files. A new descriptor has
+ * the lowest free number. */
+static bool has_spare_descriptors(void)
+{
+    struct rlimit files = {.rlim_cur = RLIM_INFINITY};
+    (void)getrlimit(RLIMIT_NOFILE, &files);
+    int fd = eventfd(0, EFD_CLOEXEC);
+    if (fd >= 0) {
+        close(fd);
+    }
+    return fd >= 0 && (rlim_t)fd < files.rlim_cur / DESCRIPTORS_SHARE;
+}
+
 struct http_line *line_dial(struct rpc_line_pool *pool, const union net_address *address)
 {
     struct net_connection net;
+    if (!has_spare_descriptors()) {
+        return line_new(pool, -1);
+    }
     if (pool->unix_path != NULL) {
         return line_new(pool, connect_unix(pool->unix_path));
     }

@@ -3,6 +3,7 @@
 #include "rig.h"
 
 #include <dirent.h>
+#include <sys/resource.h>
 
 #include <chassis/fanout.h>
 #include <google/protobuf/wrappers.pb-c.h>
@@ -472,6 +473,21 @@ static void a_unix_socket_has_lines(void **state)
     test_dir_teardown(state);
 }
 
+/* The core's connection still fits. This case is the first, so that no other frees a descriptor. */
+static void a_process_with_few_descriptors_dials_no_line(void **state)
+{
+    struct rlimit before;
+    int lowest_free = dup(0);
+    close(lowest_free);
+    assert_ok(getrlimit(RLIMIT_NOFILE, &before));
+    assert_ok(setrlimit(RLIMIT_NOFILE, &(struct rlimit){3 * (rlim_t)lowest_free, before.rlim_max}));
+    struct chassis_client *client = RIG_CLIENT(&rig, .timeout_ms = HOUR_MS, .keepalive_ms = 77000);
+    greet(client);
+    assert_ok(setrlimit(RLIMIT_NOFILE, &before));
+    assert_int_equal(count_on_lines_of(client), 0);
+    chassis_client_free(client);
+}
+
 static void a_rare_caller_dials_no_line(void **state)
 {
     http_lines_misses_min = 1000;
@@ -488,6 +504,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
+        TEST(a_process_with_few_descriptors_dials_no_line),
         TEST(caller_and_handler_see_the_same_both_ways),
         TEST(each_answer_has_its_own_limit),
         TEST(a_cancel_reaches_its_own_handler_at_once),
