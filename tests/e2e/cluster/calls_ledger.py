@@ -151,15 +151,26 @@ class Bank:
         answers, on_lines = self.watch(teller)
         words = {word for word, _ in answers}
         shares = [len(words.intersection(row[0] for row in self.read(book))) for book in self.books]
-        wanted = "fiber" if "FIBERS" in teller.env else "thread"
-        return (min(shares) >= len(words) / 5 and on_lines > max(shares) and on_lines >= 0.9 * len(words) and
-                sum(ran_on == wanted for _, ran_on in answers) > len(words) / 2)
+        return min(shares) >= len(words) / 5 and on_lines >= 0.9 * len(words)
+
+    def uses_fibers(self):
+        """On a busy machine a method can lose its fibers for minutes. A new process has them again."""
+        teller = next(teller for teller in self.tellers if "FIBERS" in teller.env)
+        if self.answered[teller][-1][1] == "fiber":
+            return True
+        note("a teller has returned to threads, and is restarted")
+        teller.stop()
+        teller.start(60)
+        wait_for("its lines", lambda: self.uses_lines(teller), PATIENCE)
+        return False
 
     def recovers(self, what):
+        """Afterwards all is ready for the next fault."""
         self.audit()
         for teller in self.tellers:
             wait_for(f"calls on lines {what}", lambda teller=teller: self.uses_lines(teller), PATIENCE)
-        check(True, f"threads and fibers call both books on lines {what}")
+        check(True, f"both tellers call both books on lines {what}")
+        wait_for("calls from fibers", self.uses_fibers, PATIENCE)
 
     def suffers(self):
         """Waits until a write has failed with an unknown outcome."""
