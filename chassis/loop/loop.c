@@ -400,8 +400,10 @@ static void loop_dispatch(struct chassis_executor *ex, struct chassis_task *task
     current_loop = loop;
     CHASSIS_ASSERT(!task->queued);
     struct chassis_call *call = chassis_current_swap(NULL);
+    os_fiber_pin();
     task->run(task);
     loop_run_deferred(loop);
+    os_fiber_unpin();
     chassis_current_swap(call);
     int ms = idle_ms(loop, &until_ms);
     if (loop_is_shared(loop)) {

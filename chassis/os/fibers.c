@@ -20,7 +20,7 @@ struct os_fiber {
     struct chassis_task link; /* among the ready or the spare ones */
     struct fibers *all;
     _Atomic enum fiber_state state;
-    bool is_pinned;
+    unsigned n_pins;
     void (*run)(void *data);
     void *data;
     ucontext_t context;
@@ -204,7 +204,7 @@ bool os_fiber_start(void (*run)(void *data), void *data)
     }
     fiber->run = run;
     fiber->data = data;
-    fiber->is_pinned = false;
+    fiber->n_pins = 0;
     own->n_alive++;
     move_fiber(fiber, FIBER_SPARE, FIBER_RUNNING);
     enter_fiber(fiber);
@@ -219,14 +219,22 @@ bool os_is_on_fiber(void)
 void os_fiber_pin(void)
 {
     if (os_is_on_fiber()) {
-        own->running->is_pinned = true;
+        own->running->n_pins++;
+    }
+}
+
+void os_fiber_unpin(void)
+{
+    if (os_is_on_fiber()) {
+        CHASSIS_ASSERT(own->running->n_pins != 0);
+        own->running->n_pins--;
     }
 }
 
 /* The runtime of C++ keeps one stack of exceptions for the thread. */
 struct os_fiber *os_fiber_get_yielding(void)
 {
-    if (!os_is_on_fiber() || own->running->is_pinned) {
+    if (!os_is_on_fiber() || own->running->n_pins != 0) {
         return NULL;
     }
     const struct exceptions *e = get_exceptions != NULL ? get_exceptions() : NULL;

@@ -45,6 +45,7 @@ bool os_fiber_start(void (*run)(void *data), void *data);
 bool os_is_on_fiber(void);
 /* Says that the code takes what another fiber could block on. Its fiber, if any, yields no more. */
 void os_fiber_pin(void);
+void os_fiber_unpin(void); /* undoes one pin, if the code knows when it gives that back */
 /* The running fiber. NULL if there is none, or if it may not yield now. */
 struct os_fiber *os_fiber_get_yielding(void);
 /* The caller puts its thread-local state aside. Another fiber may see and change all of it. */

@@ -81,9 +81,9 @@ bool chassis_short_tasks_are_running(void)
     return runner != NULL && runner->is_running && os_fibers_are_open();
 }
 
-void chassis_task_note_ending(void)
+void chassis_task_set_ending(bool ends)
 {
-    is_ending = runner != NULL;
+    is_ending = ends && runner != NULL;
 }
 
 bool chassis_kept_task_is_ending(void)
@@ -159,7 +159,6 @@ void chassis_short_tasks_run(struct chassis_short_tasks *tasks)
         runner = tasks;
         tasks->is_running = true;
         os_fibers_resume();
-        is_ending = false;
         do {
             task = take(tasks);
             if (task != NULL) {

@@ -53,7 +53,7 @@ bool chassis_short_tasks_hand_over(void);
 bool chassis_short_tasks_are_running(void);
 /* A task promises that it is about to return. If it was kept, its thread is then back at the loop, so
  * what it posts there need wake nobody. */
-void chassis_task_note_ending(void);
+void chassis_task_set_ending(bool ends);
 bool chassis_kept_task_is_ending(void);
 /* Whether the calling thread will run short tasks after this iteration. */
 bool chassis_short_tasks_pending(void);

@@ -6,6 +6,7 @@
 #include "os/backlog.h"
 #include "os/blocked.h"
 #include "os/os.h"
+#include "os/short_tasks.h"
 #include "proto/check.h"
 #include "rpc/deliver.h"
 #include "rpc/server_impl.h"
@@ -120,6 +121,8 @@ static void send_end(struct chassis_call *call, struct chassis_outcome *out)
 static void call_end(struct chassis_call *call)
 {
     struct chassis_outcome *out = &call->outcome;
+    bool is_ending = chassis_kept_task_is_ending();
+    chassis_task_set_ending(false); /* interceptors and on_end may still wait */
     fail_if_incomplete(call, out);
     atomic_store_explicit(&call->is_encoding, true, memory_order_relaxed);
     encode_answer(call, out);
@@ -139,6 +142,7 @@ static void call_end(struct chassis_call *call)
         rpc_call_forget_lists(call);
     }
     if (call->on_end == NULL) {
+        chassis_task_set_ending(is_ending);
         send_end(call, out);
     } else if (rpc_on_loop(call)) { /* on_end may free what the answer points to */
         chassis_call_ref(call);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "os/fibers.h"
 #include "rpc/deliver.h"
 
 bool chassis_call_watch_cancel(struct chassis_call *call, struct chassis_cancel_watch *watch)
@@ -53,7 +54,9 @@ void rpc_watchers_notify(struct chassis_call *call)
         w->thread = pthread_self();
         unlink_watch(watch);
         pthread_mutex_unlock(&call->lock);
+        os_fiber_pin(); /* another fiber would take this callback for its own */
         watch->cancelled(watch);
+        os_fiber_unpin();
         pthread_mutex_lock(&call->lock);
         w->running = NULL;
         pthread_cond_broadcast(&call->changed);

@@ -208,7 +208,9 @@ static void run_callback(struct chassis_call *call, call_cb *cb, void *const *da
         call->callback_thread = pthread_self();
         pthread_mutex_unlock(&call->lock);
         struct chassis_call *before = chassis_current_swap(call);
+        os_fiber_pin(); /* another fiber would take this callback for its own */
         fn(call, arg);
+        os_fiber_unpin();
         chassis_current_swap(before);
         pthread_mutex_lock(&call->lock);
         call->in_callback = false;

@@ -25,6 +25,7 @@ static void run_handler(void *data)
     const struct start start = *(struct start *)data;
     running = start.call;
     start.run(start.call);
+    chassis_task_set_ending(false); /* the next fiber may follow at once */
     running = NULL;
 }
 

@@ -75,7 +75,7 @@ TAKES_DEAD_STACK void chassis_call_end(struct chassis_call *call, int code, cons
                                        const struct chassis_error *err)
 {
     if (call == chassis_os_current && call->method != NULL && has_function(call->method->binding)) {
-        chassis_task_note_ending();
+        chassis_task_set_ending(true);
     }
     if (code != 0 ||
         (message == NULL && chassis_call_method(call)->kind == CHASSIS_SERVER_STREAM)) {

@@ -8,8 +8,11 @@
 #include "base/scope.h"
 #include "http/lines/lines.h"
 #include "lib/serve.h"
+#include "loop/loop.h"
 #include "os/blocked.h"
 #include "os/fibers.h"
+#include "os/future.h"
+#include "os/short_tasks.h"
 #include "rpc/blocking.h"
 #include "rpc/client/client_impl.h"
 
@@ -27,6 +30,7 @@ static const struct chassis_method relay = METHOD("Relay"), fiber = METHOD("Fibe
 static struct rig front, back;
 static atomic_uint on_loop_thread, on_fiber, runs, mixed_up;
 static atomic_bool is_asleep, may_wake;
+static struct chassis_executor *own_loop;
 
 static void call_back(const char *name)
 {
@@ -39,8 +43,33 @@ static void call_back(const char *name)
     chassis_arena_fini(&arena);
 }
 
+static void call_from_loop(struct chassis_task *task)
+{
+    call_back("/" RIG_SERVICE "/Echo");
+    mixed_up += !chassis_is_current(own_loop);
+}
+
+static void do_nothing(void *data)
+{
+}
+
+static void wake_up(struct chassis_task *task)
+{
+    may_wake = true;
+}
+
+static void wait_for_loop(struct chassis_call *call, void *data)
+{
+    static struct chassis_task task = {.run = wake_up};
+    mixed_up += chassis_kept_task_is_ending(); /* then only the loop's next timer would run it */
+    may_wake = false;
+    chassis_post(chassis_call_executor(call), &task);
+    test_wait_until(may_wake);
+}
+
 /* The request's first letter says how it waits: e(cho), p(ark), k(eep the thread) and park, s(leep), or
- * until it is w(oken). After the last it makes no call. */
+ * until it is w(oken). After the last it makes no call. It may also wait in a task that it d(ispatches),
+ * or in o(n_end). */
 static void on_relay(const void *handlers, struct chassis_call *call, const void *request)
 {
     char way = ((const Text *)request)->value[0], name[16];
@@ -53,6 +82,11 @@ static void on_relay(const void *handlers, struct chassis_call *call, const void
         os_fiber_pin();
     } else if (way == 's') {
         poll(NULL, 0, 2);
+    } else if (way == 'd') {
+        static struct chassis_task task = {.run = call_from_loop};
+        chassis_dispatch(own_loop, &task);
+    } else if (way == 'o') {
+        chassis_call_on_end(call, wait_for_loop, NULL);
     } else if (way == 'w') {
         is_asleep = true;
         test_wait_until(may_wake);
@@ -182,6 +216,12 @@ static void a_shared_loop_reads_all_that_has_come(void **state)
     }
 }
 
+static void on_end_can_wait_for_the_loop_that_its_thread_has_left(void **state)
+{
+    share_loop();
+    test_wait_until(ask(&relay, "o", &on_loop_thread) == 1);
+}
+
 static void a_pool_of_a_fixed_size_runs_all_handlers(void **state)
 {
     rig_stop(&front);
@@ -283,6 +323,21 @@ static void a_fiber_may_block_although_the_workers_are_all_busy(void **state)
     assert_int_equal(mixed_up, 0);
 }
 
+/* The task has the lock of its loop. */
+static void a_task_that_a_fiber_dispatches_keeps_the_thread(void **state)
+{
+    struct chassis_loop *loop;
+    assert_ok(chassis_loop_start("own", &loop, NULL));
+    own_loop = chassis_loop_executor(loop);
+    chassis_os_call(own_loop, do_nothing, NULL);
+    for (unsigned i = 0; i < 3; i++) {
+        ask(&fiber, "d", &on_fiber);
+        chassis_os_call(own_loop, do_nothing, NULL);
+    }
+    chassis_loop_stop(loop);
+    assert_int_equal(mixed_up, 0);
+}
+
 static void a_method_that_sleeps_returns_to_threads_and_may_come_back(void **state)
 {
     unsigned tries = 0;
@@ -311,11 +366,13 @@ int main(void)
         TEST(waiting_handlers_leave_a_thread_for_the_loop),
         TEST(a_timer_rings_while_its_thread_runs_a_handler),
         TEST(a_shared_loop_reads_all_that_has_come),
+        TEST(on_end_can_wait_for_the_loop_that_its_thread_has_left),
         TEST(a_pool_of_a_fixed_size_runs_all_handlers),
         TEST(handlers_wait_on_fibers_and_the_rest_on_workers),
         TEST(a_deadline_and_a_stop_end_the_wait_of_a_fiber),
         TEST(the_last_fiber_leaves_no_call_behind),
         TEST(a_fiber_may_block_although_the_workers_are_all_busy),
+        TEST(a_task_that_a_fiber_dispatches_keeps_the_thread),
         TEST(a_method_that_sleeps_returns_to_threads_and_may_come_back),
         TEST(a_pinned_fiber_does_not_yield_and_the_loop_goes_on),
     };
