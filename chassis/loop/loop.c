@@ -59,10 +59,12 @@ void loop_ask_to_stop(struct chassis_loop *loop)
     wake_end(loop);
 }
 
+static void serve_after_task(void *data);
+
 static void loop_post(struct chassis_executor *ex, struct chassis_task *task)
 {
     struct chassis_loop *loop = of(ex);
-    bool returns_now = left_loop == loop && chassis_kept_task_is_ending();
+    bool returns_now = left_loop == loop && chassis_task_is_ending();
     pthread_mutex_lock(&loop->mutex);
     CHASSIS_ASSERT(!task->queued);
     bool wakes = loop->inbox.head == NULL && loop->waiting != 0 && !returns_now;
@@ -71,7 +73,7 @@ static void loop_post(struct chassis_executor *ex, struct chassis_task *task)
         wake_begin(loop);
     }
     pthread_mutex_unlock(&loop->mutex);
-    if (wakes) {
+    if (wakes && !(loop_is_shared(loop) && chassis_task_follow_by(serve_after_task, loop))) {
         wake_end(loop);
     }
 }
@@ -380,6 +382,28 @@ bool loop_may_go_on(struct chassis_loop *loop)
     bool go_on = !loop->stopping;
     pthread_mutex_unlock(&loop->mutex);
     return go_on;
+}
+
+/* A worker writes its answer itself, in place of wake_end. */
+static void serve_after_task(void *data)
+{
+    struct chassis_loop *loop = data;
+    if (os_count_waking(OS_PARK_FOR_ANSWER) != 0) {
+        os_linger(); /* as in an iteration */
+    }
+    if (pthread_mutex_trylock(&loop->run_lock) != 0) {
+        wake_end(loop);
+        return;
+    }
+    if (loop_may_go_on(loop)) { /* otherwise its own thread empties the inbox */
+        current_loop = loop;
+        run_inbox(loop);
+        loop_run_deferred(loop);
+        set_timer_fd(loop);
+        current_loop = NULL;
+    }
+    pthread_mutex_unlock(&loop->run_lock);
+    atomic_fetch_sub(&loop->wakers, 1);
 }
 
 /* Runs one iteration on the caller's thread. The loop may be gone as soon as run_lock is

@@ -1,6 +1,7 @@
 #include "os/fibers.h"
 
 #include <pthread.h>
+#include <setjmp.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
@@ -16,6 +17,14 @@ enum { GUARD_BYTES = 256 << 10 }; /* a large frame could jump over a single page
 
 enum fiber_state { FIBER_SPARE, FIBER_RUNNING, FIBER_WAITING, FIBER_READY };
 
+/* Where a stack goes on. */
+struct context {
+    ucontext_t whole; /* for the first run, and for all under a sanitizer */
+    jmp_buf place;
+    bool has_place;
+    void *of_tsan;
+};
+
 struct os_fiber {
     struct chassis_task link; /* among the ready or the spare ones */
     struct fibers *all;
@@ -23,9 +32,8 @@ struct os_fiber {
     unsigned n_pins;
     void (*run)(void *data);
     void *data;
-    ucontext_t context;
+    struct context context;
     uint8_t *memory; /* the guard, then the stack */
-    void *of_tsan;
 };
 
 /* Those of one thread. */
@@ -33,11 +41,10 @@ struct fibers {
     size_t stack_bytes;
     unsigned n_alive;
     struct os_fiber *running, *spare;
-    ucontext_t home;
+    struct context home;
     const struct os_fiber_io *io;
-    const void *home_stack; /* this and the next two: for the sanitizers */
+    const void *home_stack; /* this and the next: for AddressSanitizer */
     size_t home_bytes;
-    void *home_of_tsan;
     int wake_fd;          /* -1 until the first fiber */
     pthread_mutex_t lock; /* guards `ready` */
     struct chassis_queue ready;
@@ -74,21 +81,31 @@ static void move_fiber(struct os_fiber *fiber, enum fiber_state from, enum fiber
     CHASSIS_ASSERT(before == from);
 }
 
-/* Not swapcontext, of which AddressSanitizer warns, and after which it forgets what is poisoned. */
-static void switch_context(ucontext_t *from, const ucontext_t *to, void *of_tsan)
+/* The fortified longjmp refuses to change the stack. */
+extern _Noreturn void jump_to(jmp_buf place, int value) __asm__("_longjmp");
+
+/* Not swapcontext, which makes a system call, and of which AddressSanitizer warns. The sanitizers
+ * take a longjmp for the end of frames. */
+static void switch_context(struct context *from, struct context *to)
 {
     if (asan_leave == NULL && tsan_switch == NULL) {
-        swapcontext(from, to);
-        return;
+        from->has_place = true;
+        if (_setjmp(from->place) != 0) {
+            return;
+        }
+        if (to->has_place) {
+            jump_to(to->place, 1);
+        }
+        setcontext(&to->whole);
     }
     volatile bool is_back = false;
-    getcontext(from);
+    getcontext(&from->whole);
     if (!is_back) {
         is_back = true;
         if (tsan_switch != NULL) {
-            tsan_switch(of_tsan, 0);
+            tsan_switch(to->of_tsan, 0);
         }
-        setcontext(to);
+        setcontext(&to->whole);
     }
 }
 
@@ -103,7 +120,7 @@ static void enter_fiber(struct os_fiber *fiber)
     if (asan_leave != NULL) {
         asan_leave(&fake, stack, own->stack_bytes);
     }
-    switch_context(&own->home, &fiber->context, fiber->of_tsan);
+    switch_context(&own->home, &fiber->context);
     if (asan_arrive != NULL) {
         asan_arrive(fake, NULL, NULL);
     }
@@ -117,7 +134,7 @@ static void leave_fiber(struct os_fiber *fiber)
     if (asan_leave != NULL) {
         asan_leave(&fake, own->home_stack, own->home_bytes);
     }
-    switch_context(&fiber->context, &own->home, own->home_of_tsan);
+    switch_context(&fiber->context, &own->home);
     if (asan_arrive != NULL) {
         asan_arrive(fake, NULL, NULL);
     }
@@ -157,18 +174,18 @@ static struct os_fiber *new_fiber(void)
     struct os_fiber *fiber = chassis_base_zalloc(sizeof *fiber);
     fiber->all = own;
     fiber->memory = memory;
-    fiber->of_tsan = tsan_create != NULL ? tsan_create(0) : NULL;
-    getcontext(&fiber->context);
-    fiber->context.uc_stack = (stack_t){.ss_sp = memory + GUARD_BYTES, .ss_size = own->stack_bytes};
-    fiber->context.uc_link = NULL;
-    makecontext(&fiber->context, fiber_main, 0);
+    fiber->context.of_tsan = tsan_create != NULL ? tsan_create(0) : NULL;
+    getcontext(&fiber->context.whole);
+    fiber->context.whole.uc_stack = (stack_t){.ss_sp = memory + GUARD_BYTES, .ss_size = own->stack_bytes};
+    fiber->context.whole.uc_link = NULL;
+    makecontext(&fiber->context.whole, fiber_main, 0);
     return fiber;
 }
 
 static void free_fiber(struct os_fiber *fiber)
 {
     if (tsan_destroy != NULL) {
-        tsan_destroy(fiber->of_tsan);
+        tsan_destroy(fiber->context.of_tsan);
     }
     if (asan_unpoison != NULL) {
         asan_unpoison(fiber->memory + GUARD_BYTES, own->stack_bytes);
@@ -274,7 +291,7 @@ void os_fibers_open(void)
     pthread_attr_getstacksize(&attributes, &own->stack_bytes);
     pthread_attr_destroy(&attributes);
     own->wake_fd = -1;
-    own->home_of_tsan = tsan_get_current != NULL ? tsan_get_current() : NULL;
+    own->home.of_tsan = tsan_get_current != NULL ? tsan_get_current() : NULL;
     pthread_mutex_init(&own->lock, NULL);
     chassis_queue_init(&own->ready);
 }

@@ -316,7 +316,7 @@ static void *pool_main(void *data)
             pool->popped++;
             watch_if_needed(pool);
             pthread_mutex_unlock(&pool->lock);
-            task->run(task);
+            chassis_task_run(task);
             pthread_mutex_lock(&pool->lock);
         } else {
             more = !pool->stopping && wait_for_task(pool);

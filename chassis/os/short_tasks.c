@@ -10,7 +10,12 @@ enum { RUN_MS = 1 };
 enum { LONG_TASKS_MAX = 32 }; /* so that workers do not idle through a long iteration */
 
 static _Thread_local struct chassis_short_tasks *keeper, *runner;
-static _Thread_local bool is_ending;
+/* The task of a pool that this thread runs. */
+static _Thread_local struct {
+    bool is_running, is_ending;
+    void (*after)(void *data);
+    void *data;
+} task_now;
 
 void chassis_short_tasks_init(struct chassis_short_tasks *tasks)
 {
@@ -83,12 +88,34 @@ bool chassis_short_tasks_are_running(void)
 
 void chassis_task_set_ending(bool ends)
 {
-    is_ending = ends && runner != NULL;
+    task_now.is_ending = ends && task_now.is_running;
 }
 
-bool chassis_kept_task_is_ending(void)
+bool chassis_task_is_ending(void)
 {
-    return is_ending;
+    return task_now.is_ending;
+}
+
+bool chassis_task_follow_by(void (*after)(void *data), void *data)
+{
+    if (!task_now.is_ending || task_now.after != NULL || runner != NULL) {
+        return false;
+    }
+    task_now.after = after;
+    task_now.data = data;
+    return true;
+}
+
+void chassis_task_run(struct chassis_task *task)
+{
+    task_now.is_running = true;
+    task->run(task);
+    void (*after)(void *data) = task_now.after;
+    task_now.is_running = task_now.is_ending = false;
+    task_now.after = NULL;
+    if (after != NULL) {
+        after(task_now.data);
+    }
 }
 
 bool chassis_short_tasks_pending(void)
@@ -162,8 +189,7 @@ void chassis_short_tasks_run(struct chassis_short_tasks *tasks)
         do {
             task = take(tasks);
             if (task != NULL) {
-                task->run(task);
-                is_ending = false;
+                chassis_task_run(task);
             }
         } while (task != NULL && chassis_os_monotonic_ns() < until_ns);
         runner = NULL;
@@ -195,8 +221,7 @@ void chassis_short_tasks_run_one(struct chassis_short_tasks *tasks)
     }
     struct chassis_task *task = take_one(tasks);
     runner = tasks;
-    task->run(task);
+    chassis_task_run(task);
     runner = NULL;
-    is_ending = false;
     chassis_os_pool_leave(tasks->one_pool);
 }

@@ -51,10 +51,13 @@ void chassis_long_task_dispatch(struct chassis_executor *pool, struct chassis_ta
 bool chassis_short_tasks_hand_over(void);
 /* Whether the calling thread is running short tasks, and may start a fiber for one. */
 bool chassis_short_tasks_are_running(void);
-/* A task promises that it is about to return. If it was kept, its thread is then back at the loop, so
- * what it posts there need wake nobody. */
+/* A task of a pool promises that it is about to return. What it then posts to a loop need wake nobody:
+ * its own thread can run that loop next. */
 void chassis_task_set_ending(bool ends);
-bool chassis_kept_task_is_ending(void);
+bool chassis_task_is_ending(void);
+/* False unless this is a worker whose task is ending. It then calls the one function after the task. */
+bool chassis_task_follow_by(void (*after)(void *data), void *data);
+void chassis_task_run(struct chassis_task *task); /* for those who run the tasks of a pool */
 /* Whether the calling thread will run short tasks after this iteration. */
 bool chassis_short_tasks_pending(void);
 
