@@ -60,8 +60,8 @@ struct chassis_loop {
     struct chassis_short_tasks short_tasks;
 
     struct loop_standby standbys[LOOP_STANDBYS_MAX];
-    unsigned n_ready; /* of the loop's thread and its standbys: those that run no handler */
-    unsigned lead;    /* of waiting handlers over short ones, lately */
+    unsigned n_ready;    /* of the loop's thread and its standbys: those that run no handler */
+    unsigned lead;       /* of waiting handlers over short ones, lately */
     atomic_int timer_fd; /* -1 until the first standby; from then on the loop is shared */
 
     /* Held by the thread that runs the loop. The loop's own thread releases it only to wait. */

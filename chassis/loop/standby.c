@@ -4,6 +4,7 @@
  * runs the handler and writes the answer. The others are already waiting, so nobody is woken to take
  * over. The last thread that is ready posts such a handler to the workers instead.
  */
+#include <sys/param.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -17,6 +18,8 @@ enum {
      * loop with one thread, where nobody is woken for a request that comes meanwhile. */
     LEAD_MIN = 32,
     LEAD_MAX = 64,
+    /* So many in one iteration count against: under load, standbys would split the batches. */
+    BATCH_MIN = 5,
     IDLE_MS = 10000,
 };
 
@@ -92,11 +95,19 @@ static void start_standby(struct chassis_loop *loop)
     }
 }
 
+static void count_lead(struct chassis_loop *loop, struct chassis_short_tasks *tasks)
+{
+    bool is_batch = tasks->n_waiting >= BATCH_MIN;
+    unsigned against = (is_batch ? tasks->n_waiting : 0) + tasks->saw_short;
+    loop->lead += tasks->n_waiting != 0 && !is_batch && loop->lead < LEAD_MAX;
+    loop->lead -= MIN(against, loop->lead);
+    tasks->n_waiting = 0;
+    tasks->saw_short = false;
+}
+
 bool loop_run_waiting_task(struct chassis_loop *loop, struct chassis_short_tasks *tasks)
 {
-    loop->lead += tasks->saw_waiting && loop->lead < LEAD_MAX;
-    loop->lead -= tasks->saw_short && loop->lead != 0;
-    tasks->saw_waiting = tasks->saw_short = false;
+    count_lead(loop, tasks);
     if (tasks->one == NULL) {
         return false;
     }

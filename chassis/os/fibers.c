@@ -176,7 +176,8 @@ static struct os_fiber *new_fiber(void)
     fiber->memory = memory;
     fiber->context.of_tsan = tsan_create != NULL ? tsan_create(0) : NULL;
     getcontext(&fiber->context.whole);
-    fiber->context.whole.uc_stack = (stack_t){.ss_sp = memory + GUARD_BYTES, .ss_size = own->stack_bytes};
+    fiber->context.whole.uc_stack =
+        (stack_t){.ss_sp = memory + GUARD_BYTES, .ss_size = own->stack_bytes};
     fiber->context.whole.uc_link = NULL;
     makecontext(&fiber->context.whole, fiber_main, 0);
     return fiber;

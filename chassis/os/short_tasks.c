@@ -77,7 +77,7 @@ void chassis_waiting_task_dispatch(struct chassis_executor *pool, struct chassis
         chassis_post(pool, task);
         return;
     }
-    keeper->saw_waiting = true;
+    keeper->n_waiting++;
     keep_one(pool, task);
 }
 

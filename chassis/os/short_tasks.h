@@ -20,9 +20,10 @@
 struct chassis_short_tasks {
     bool pending; /* some were kept since the last run */
     bool is_running;
-    bool keeps_one;              /* the owner's choice: short tasks are kept like waiting ones */
-    bool saw_short, saw_waiting; /* were dispatched; the owner clears these */
-    struct chassis_task *one;    /* the first waiting task; NULL = none */
+    bool keeps_one; /* the owner's choice: short tasks are kept like waiting ones */
+    bool saw_short; /* this and the next: of those that were dispatched; the owner clears both */
+    unsigned n_waiting;
+    struct chassis_task *one; /* the first waiting task; NULL = none */
     struct chassis_executor *one_pool;
     struct chassis_queue long_tasks;
     struct chassis_executor *long_pool;
