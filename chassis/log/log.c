@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "log/observer.h"
 #include "log/render.h"
+#include "log/writing.h"
 
 struct chassis_log_module {
     struct chassis_log_module *next;
@@ -36,6 +37,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* modules, rules */
 static struct chassis_log_module *modules;
 static struct rule *rules;
 
+static _Thread_local bool is_writing;
 static pthread_mutex_t sink_lock = PTHREAD_MUTEX_INITIALIZER; /* sink and everything in it */
 static struct chassis_log_sink *default_sink, *sink;
 static _Atomic(const struct chassis_log_observer *) observer;
@@ -278,9 +280,16 @@ void chassis_log_write(struct chassis_logger *log, enum chassis_log_level level,
         o->keep(&record);
     }
     pthread_mutex_lock(&sink_lock);
+    is_writing = true;
     sink->write(sink, &record);
+    is_writing = false;
     pthread_mutex_unlock(&sink_lock);
     errno = saved_errno;
+}
+
+bool log_is_writing(void)
+{
+    return is_writing;
 }
 
 void chassis_log_set_sink(struct chassis_log_sink *new_sink)

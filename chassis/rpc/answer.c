@@ -121,7 +121,7 @@ static void send_end(struct chassis_call *call, struct chassis_outcome *out)
 static void call_end(struct chassis_call *call)
 {
     struct chassis_outcome *out = &call->outcome;
-    bool is_ending = chassis_kept_task_is_ending();
+    bool is_ending = chassis_task_is_ending();
     chassis_task_set_ending(false); /* interceptors and on_end may still wait */
     fail_if_incomplete(call, out);
     atomic_store_explicit(&call->is_encoding, true, memory_order_relaxed);

@@ -66,6 +66,9 @@ static inline bool rpc_brevity_take_fiber(struct rpc_brevity *b)
 static inline void rpc_brevity_note_fiber(struct rpc_brevity *b, uint64_t duration_ns)
 {
     unsigned penalty = atomic_load_explicit(&b->fiber_penalty, memory_order_relaxed);
+    if (atomic_load_explicit(&b->thread_runs_owed, memory_order_relaxed) != 0) {
+        return; /* the fibers of one try count once */
+    }
     if (duration_ns > RPC_SHORT_NS) {
         unsigned runs = rpc_count_runs_owed(duration_ns);
         penalty = penalty < RPC_SHORT_RUNS_MAX / 2 ? 2 * penalty : RPC_SHORT_RUNS_MAX;

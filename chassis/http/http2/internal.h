@@ -130,6 +130,7 @@ struct http2_connection {
     bool on_unix_socket;               /* nghttp2 does not check its messages */
     bool from_chassis;                 /* by its first call */
     bool from_grpc_core;               /* by its settings, so it is no proxy of HTTP */
+    bool is_line;                      /* by its settings, too */
     unsigned n_answers;                /* of unary calls; some of them offer lines */
     bool ignores_goaway;               /* so its FIN is not awaited either */
     bool greeted;                      /* the client's SETTINGS have come */
@@ -382,6 +383,8 @@ void http2_grpc_on_wake(struct chassis_task *task);
 
 /* offer.c */
 bool http2_offers_lines(struct http2_stream *s); /* in the head of this answer */
+/* False if the answer has a field that would break its line. Under the stream's lock. */
+bool http2_fits_line(const struct http2_stream *s);
 /* False if they are those of a line, and the port has no room for one. */
 bool http2_note_settings(struct http2_connection *c, const nghttp2_settings *settings);
 

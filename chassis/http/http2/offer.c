@@ -47,12 +47,32 @@ bool http2_offers_lines(struct http2_stream *s)
            has_room(c);
 }
 
+/* libnghttp2 takes a longer field for an error of the whole connection. */
+static bool has_long_field(const struct chassis_buf *pairs)
+{
+    enum { FIELD_BYTES_MAX = 64 << 10 };
+    const char *name, *value;
+    for (size_t at = 0;
+         pairs->len > FIELD_BYTES_MAX && http_pairs_next(pairs, &at, &name, &value);) {
+        if (strlen(name) > FIELD_BYTES_MAX || strlen(value) > FIELD_BYTES_MAX) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool http2_fits_line(const struct http2_stream *s)
+{
+    return !s->connection->is_line || !(has_long_field(&s->head) || has_long_field(&s->tail));
+}
+
 bool http2_note_settings(struct http2_connection *c, const nghttp2_settings *settings)
 {
     enum { GRPC_ALLOW_TRUE_BINARY_METADATA = 0xfe03 }; /* gRPC's proposal G1 */
     for (size_t i = 0; i < settings->niv; i++) {
         int32_t id = settings->iv[i].settings_id;
         c->from_grpc_core = c->from_grpc_core || id == GRPC_ALLOW_TRUE_BINARY_METADATA;
+        c->is_line = c->is_line || id == HTTP_LINE_SETTING;
         if (id == HTTP_LINE_SETTING && !(c->peer.admitted && has_room(c))) {
             return false;
         }

@@ -1,6 +1,7 @@
 #include "rpc/client/batch.h"
 
 #include "base/assert.h"
+#include "log/writing.h"
 #include "os/short_tasks.h"
 #include "rpc/fiber.h"
 #include "rpc/run_time.h"
@@ -200,7 +201,7 @@ static void yield_for_calls(struct chassis_queue *calls)
 
 void rpc_batch_send_and_wait(struct chassis_queue *calls, struct rpc_wait_group *group)
 {
-    group->fiber = os_fiber_get_yielding();
+    group->fiber = log_is_writing() ? NULL : os_fiber_get_yielding();
     if (group->fiber != NULL) {
         yield_for_calls(calls);
         return;

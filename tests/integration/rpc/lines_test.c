@@ -72,6 +72,10 @@ static void on_act(const void *handlers, struct chassis_call *call, const void *
         chassis_call_set_trailer(call, "x-end", V(""));
         chassis_call_set_trailer(call, "x-end-bin", chassis_view("\n\0", 2));
     }
+    if (strchr(letters, 'W') != NULL) {
+        static const uint8_t wide[100000];
+        chassis_call_set_trailer(call, "x-wide-bin", chassis_view(wide, sizeof wide));
+    }
     if (strchr(letters, 'z') != NULL) {
         chassis_call_compress(call);
     }
@@ -163,7 +167,7 @@ static int act_at_once(struct chassis_client *client, const char *const *request
     for (size_t i = 0; i < n; i++) {
         assert_true(answers[i] != NULL
                         ? strncmp(answers[i]->value, requests[i], strlen(requests[i])) == 0
-                        : rc != 0 && (strchr(requests[i], 'L') != NULL || client != rig.client));
+                        : rc != 0 && (strpbrk(requests[i], "LW") != NULL || client != rig.client));
     }
     chassis_arena_fini(&arena);
     return rc;
@@ -244,7 +248,7 @@ static void caller_and_handler_see_the_same_both_ways(void **state)
 
 static void each_answer_has_its_own_limit(void **state)
 {
-    static const char *const requests[CALLS] = {"l1", "2", "l3", "L", "zl5", "l6", "z7", "l8"};
+    static const char *const requests[CALLS] = {"l1", "W", "l3", "L", "zl5", "l6", "z7", "l8"};
     unsigned before = count_on_lines();
     assert_int_equal(act_at_once(rig.client, requests, CALLS), CHASSIS_RESOURCE_EXHAUSTED);
     assert_int_equal(count_on_lines(), before + CALLS);

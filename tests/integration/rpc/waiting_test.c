@@ -2,6 +2,7 @@
  * Deadlines are an hour unless a test sets one, so a lost wake-up hangs. */
 #include "rig.h"
 
+#include <chassis/plugin/log_sink.h>
 #include <google/protobuf/wrappers.pb-c.h>
 
 #include "base/dead_stack.h"
@@ -61,7 +62,7 @@ static void wake_up(struct chassis_task *task)
 static void wait_for_loop(struct chassis_call *call, void *data)
 {
     static struct chassis_task task = {.run = wake_up};
-    mixed_up += chassis_kept_task_is_ending(); /* then only the loop's next timer would run it */
+    mixed_up += chassis_task_is_ending(); /* then only the loop's next timer would run it */
     may_wake = false;
     chassis_post(chassis_call_executor(call), &task);
     test_wait_until(may_wake);
@@ -80,6 +81,8 @@ static void on_relay(const void *handlers, struct chassis_call *call, const void
     on_fiber += os_is_on_fiber();
     if (way == 'k') {
         os_fiber_pin();
+    } else if (way == 'g') {
+        chassis_log_warn(chassis_call_logger(call), "a record");
     } else if (way == 's') {
         poll(NULL, 0, 2);
     } else if (way == 'd') {
@@ -359,6 +362,31 @@ static void a_pinned_fiber_does_not_yield_and_the_loop_goes_on(void **state)
     assert_ok(result_wait(&pinned));
 }
 
+static void call_in_sink(struct chassis_log_sink *sink, const struct chassis_log_record *record)
+{
+    if (os_is_on_fiber()) {
+        unsigned before = on_fiber;
+        call_back("/" RIG_SERVICE "/Echo");
+        mixed_up += on_fiber != before;
+    }
+}
+
+/* Another fiber that logs would wait for the sink's lock. */
+static void no_fiber_runs_while_one_is_in_a_log_sink(void **state)
+{
+    static struct chassis_log_sink sink = {.write = call_in_sink};
+    struct result r[CALLS];
+    chassis_log_set_sink(&sink);
+    for (unsigned i = 0; i < CALLS; i++) {
+        start(&fiber, "g", 0, &r[i]);
+    }
+    for (unsigned i = 0; i < CALLS; i++) {
+        assert_ok(result_wait(&r[i]));
+    }
+    chassis_log_set_sink(NULL);
+    assert_int_not_equal(on_fiber, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -374,6 +402,7 @@ int main(void)
         TEST(a_fiber_may_block_although_the_workers_are_all_busy),
         TEST(a_task_that_a_fiber_dispatches_keeps_the_thread),
         TEST(a_method_that_sleeps_returns_to_threads_and_may_come_back),
+        TEST(no_fiber_runs_while_one_is_in_a_log_sink),
         TEST(a_pinned_fiber_does_not_yield_and_the_loop_goes_on),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
