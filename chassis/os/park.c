@@ -22,6 +22,10 @@ static atomic_uint futexes[OS_PARK_FUTEXES]; /* each counts its wake-ups */
 static atomic_uint lingering;                /* a futex; odd while threads linger */
 /* By reason. Briefly below 0 if a thread runs before it is counted. */
 static atomic_int waking[OS_PARK_FOR_ANY];
+/* Threads that have woken during this lingering, and have not parked again. Without them, the last one
+ * on another processor would come too late, and each batch would split a little more. */
+static atomic_int running;
+static _Thread_local unsigned running_in; /* the value of `lingering` under which it is counted */
 
 /* Sleeps if the futex still has the value `seen`. False if the time is up. */
 static bool wait_on_futex(atomic_uint *futex, unsigned seen, uint32_t bits, uint64_t until_ns)
@@ -47,23 +51,50 @@ unsigned os_count_waking(enum os_park_reason reason)
     return (unsigned)MAX(n, 0);
 }
 
+static void end_lingering(unsigned seen)
+{
+    if (seen % 2 == 1 && atomic_compare_exchange_strong(&lingering, &seen, seen + 1)) {
+        atomic_store(&running, 0); /* a miscount by a race ends here */
+        wake_futex(&lingering, FUTEX_BITSET_MATCH_ANY);
+    }
+}
+
+static void begin_running(void)
+{
+    unsigned seen = atomic_load(&lingering);
+    if (seen % 2 == 1) {
+        running_in = seen;
+        atomic_fetch_add(&running, 1);
+    }
+}
+
+static void end_running(unsigned seen)
+{
+    if (running_in == seen && seen % 2 == 1) {
+        atomic_fetch_sub(&running, 1);
+    }
+    running_in = 0;
+}
+
 /* It announces itself before it counts, so that the last waking thread cannot miss it. */
 void os_linger(void)
 {
     unsigned seen = atomic_fetch_or(&lingering, 1) | 1;
+    end_running(seen);
     uint64_t n = os_count_waking(OS_PARK_FOR_ANY);
-    if (n != 0) {
-        uint64_t ns = MIN((n + 1) * LINGER_NS_PER_THREAD, LINGER_NS_MAX);
-        wait_on_futex(&lingering, seen, FUTEX_BITSET_MATCH_ANY, chassis_os_monotonic_ns() + ns);
+    uint64_t ns = MIN((n + 1) * LINGER_NS_PER_THREAD, LINGER_NS_MAX);
+    if ((n == 0 && running <= 0) ||
+        !wait_on_futex(&lingering, seen, FUTEX_BITSET_MATCH_ANY, chassis_os_monotonic_ns() + ns)) {
+        end_lingering(seen);
     }
 }
 
 void os_end_lingering_if_last(void)
 {
     unsigned seen = atomic_load(&lingering);
-    if (seen % 2 == 1 && os_count_waking(OS_PARK_FOR_ANY) == 0 &&
-        atomic_compare_exchange_strong(&lingering, &seen, seen + 1)) {
-        wake_futex(&lingering, FUTEX_BITSET_MATCH_ANY);
+    end_running(seen);
+    if (seen % 2 == 1 && os_count_waking(OS_PARK_FOR_ANY) == 0 && running <= 0) {
+        end_lingering(seen);
     }
 }
 
@@ -103,6 +134,7 @@ bool os_park(struct os_parker *parker, uint64_t until_ns)
             return false;
         }
     }
+    begin_running();
     atomic_fetch_sub(&waking[parker->reason], 1);
     return true;
 }

@@ -40,7 +40,7 @@ void os_unpark(struct os_parker *parker, struct os_wakeups *wakeups);
 void os_wake_all(struct os_wakeups *wakeups);
 
 unsigned os_count_waking(enum os_park_reason reason);
-/* Sleeps until no thread is waking and one has parked again, but for 1 ms at most. */
+/* Sleeps until the waking threads have run and parked again, but for 1 ms at most. */
 void os_linger(void);
 /* Counts as parking for those who linger. Call it before any other wait for a task or an answer. */
 void os_end_lingering_if_last(void);
