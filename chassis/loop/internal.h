@@ -61,6 +61,8 @@ struct chassis_loop {
 
     struct loop_standby standbys[LOOP_STANDBYS_MAX];
     unsigned n_ready;    /* of the loop's thread and its standbys: those that run no handler */
+    unsigned n_running;  /* of them, those that run a waiting one */
+    unsigned crowding;   /* how often several come in one iteration, lately */
     unsigned lead;       /* of waiting handlers over short ones, lately */
     atomic_int timer_fd; /* -1 until the first standby; from then on the loop is shared */
 

@@ -20,6 +20,10 @@ enum {
     LEAD_MAX = 64,
     /* So many in one iteration count against: under load, standbys would split the batches. */
     BATCH_MIN = 5,
+    /* If more of the iterations bring several, one handler at a time runs on these threads. The calls
+     * of the others then leave together, which only those of workers do. */
+    CROWDED_PERMILLE = 80,
+    CROWDING_ITERATIONS = 64, /* over which that share is averaged */
     IDLE_MS = 10000,
 };
 
@@ -101,6 +105,10 @@ static void count_lead(struct chassis_loop *loop, struct chassis_short_tasks *ta
     unsigned against = (is_batch ? tasks->n_waiting : 0) + tasks->saw_short;
     loop->lead += tasks->n_waiting != 0 && !is_batch && loop->lead < LEAD_MAX;
     loop->lead -= MIN(against, loop->lead);
+    if (tasks->n_waiting != 0) {
+        loop->crowding -= loop->crowding / CROWDING_ITERATIONS;
+        loop->crowding += tasks->n_waiting > 1 ? 1000 : 0;
+    }
     tasks->n_waiting = 0;
     tasks->saw_short = false;
 }
@@ -111,17 +119,21 @@ bool loop_run_waiting_task(struct chassis_loop *loop, struct chassis_short_tasks
     if (tasks->one == NULL) {
         return false;
     }
-    if (loop->n_ready == 1 || tasks->pending || os_fibers_exist() ||
+    bool is_crowded =
+        loop->n_running != 0 && loop->crowding > CROWDED_PERMILLE * CROWDING_ITERATIONS;
+    if (loop->n_ready == 1 || is_crowded || tasks->pending || os_fibers_exist() ||
         chassis_os_caller_task_pending()) {
         chassis_short_tasks_post_one(tasks);
-        if (loop->n_ready == 1 && loop->lead >= LEAD_MIN) {
+        if (loop->n_ready == 1 && !is_crowded && loop->lead >= LEAD_MIN) {
             start_standby(loop);
         }
         return false;
     }
+    loop->n_running++;
     loop_step_out(loop);
     chassis_short_tasks_run_one(tasks);
     loop_step_in(loop);
+    loop->n_running--;
     return true;
 }
 
