@@ -5,6 +5,7 @@
 
 #include "base/host_port.h"
 #include "drasi/connectors/plugin.h"
+#include "drasi/connectors/secret_hosts.h"
 #include "kafka/connection.h"
 
 enum { FIRST_TRY_MS = 500, CLOSE_MS = 5000 };
@@ -28,6 +29,27 @@ static int failure(struct kafka_client *k, rd_kafka_resp_err_t error, const char
                              has_failure ? text : rd_kafka_err2str(error));
 }
 
+static const char *or_null(const char *text)
+{
+    return text != NULL && text[0] != '\0' ? text : NULL;
+}
+
+static bool uses_tls(const struct drs_connector *c)
+{
+    return strcmp(drs_property(c, "ssl"), "verify-full") == 0;
+}
+
+/* The client certificate logs in as a password does, so drasi.secret-hosts binds it too. */
+static int check_credentials(struct drs_connector *c, const struct host_port *broker,
+                             struct chassis_error *err)
+{
+    if (uses_tls(c) && or_null(c->options->kafka_certificate) != NULL) {
+        CHASSIS_TRY(drs_secret_hosts_check(c->options->secret_hosts, "drasi", "kafka.certificate",
+                                           broker->host, broker->port, err));
+    }
+    return drs_plugin_check_secrets(c, broker->host, broker->port, err);
+}
+
 static int list_brokers(struct drs_connector *c, struct chassis_buf *out, struct chassis_error *err)
 {
     struct drs_list brokers = drs_value_get(c->properties, "brokers").list;
@@ -35,7 +57,7 @@ static int list_brokers(struct drs_connector *c, struct chassis_buf *out, struct
     for (size_t i = 0; rc == 0 && i < brokers.count; i++) {
         struct host_port address = {0};
         host_port_split(brokers.items[i].text, &address);
-        rc = drs_plugin_check_secrets(c, address.host, address.port, err);
+        rc = check_credentials(c, &address, err);
         chassis_buf_printf(out, "%s%.*s", i != 0 ? "," : "",
                            CHASSIS_VIEW_ARG(brokers.items[i].text));
     }
@@ -46,11 +68,6 @@ static int read_password(void *connector, struct chassis_buf *ret_password,
                          struct chassis_error *err)
 {
     return drs_property_secret(connector, "password", ret_password, err);
-}
-
-static const char *or_null(const char *text)
-{
-    return text != NULL && text[0] != '\0' ? text : NULL;
 }
 
 static int open_connection(struct kafka_client *k, const char *brokers, struct chassis_error *err)
@@ -70,7 +87,7 @@ static int open_connection(struct kafka_client *k, const char *brokers, struct c
     struct drs_connector *c = k->connector;
     struct kafka_access access = {.servers = brokers,
                                   .client_id = "drasi",
-                                  .tls = strcmp(drs_property(c, "ssl"), "verify-full") == 0,
+                                  .tls = uses_tls(c),
                                   .ca = or_null(c->options->sources_ca),
                                   .mechanism = or_null(drs_property(c, "mechanism")),
                                   .user = or_null((const char *)k->user.data),

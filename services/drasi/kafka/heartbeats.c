@@ -9,6 +9,7 @@
 enum {
     JITTER_MS = 1000,
     INTERVAL_MAX_MS = 300000, /* so that a connector that fails again and again is still missed */
+    GAP_MAX_MS = 2 * INTERVAL_MAX_MS + JITTER_MS, /* a longer one is always a pause */
     MISSED_MAX = 3,
     COUNT_NEEDED = 2,
 };
@@ -20,6 +21,7 @@ struct heartbeat_sender {
     int64_t interval_ms; /* the longest gap that came twice in a row */
     int64_t steady_ms;   /* those sent earlier follow a pause too closely to count */
     uint64_t count;
+    bool is_too_rare; /* the last two gaps were above GAP_MAX_MS, so no heartbeat counts */
 };
 
 bool heartbeats_are_in(const struct kafka_topic *topic)
@@ -77,6 +79,7 @@ void heartbeats_take(struct heartbeats *h, const struct kafka_message *m, int64_
         s->count = 0;
     }
     s->count += sent_ms >= MAX(moment_ms, s->steady_ms);
+    s->is_too_rare = repeated_ms > GAP_MAX_MS;
     s->sent_ms = sent_ms;
     s->gap_ms = gap_ms;
     s->heard_ms = drs_connector_now_ms();
@@ -125,11 +128,28 @@ bool heartbeats_find_silence(struct heartbeats *h, const int64_t *reached, const
     return h->silent != NULL;
 }
 
+static const struct kafka_topic *find_rare_topic(const struct heartbeats *h)
+{
+    for (size_t i = 0; i < h->client->n_topics; i++) {
+        if (h->senders[i].is_too_rare) {
+            return &h->client->topics[i];
+        }
+    }
+    return NULL;
+}
+
 /* The source goes on reading while it is Failing, because other connectors may still run. */
 void heartbeats_report_state(const struct heartbeats *h)
 {
     struct chassis_error failure = {0};
-    if (h->silent != NULL && h->silent->n_partitions == 0) {
+    const struct kafka_topic *rare = find_rare_topic(h);
+    if (rare != NULL) {
+        chassis_error_set(&failure, CHASSIS_UNAVAILABLE,
+                          "topic '%s' gets heartbeats more than %d minutes apart, so no timer can "
+                          "run: set heartbeat.interval.ms=1000, and see the connector's status in "
+                          "Kafka Connect",
+                          rare->name, GAP_MAX_MS / 60000);
+    } else if (h->silent != NULL && h->silent->n_partitions == 0) {
         chassis_error_set(&failure, CHASSIS_NOT_FOUND,
                           "topic '%s' does not exist: its name must end with the connector's "
                           "topic.prefix, and the connector must run with heartbeat.interval.ms",
@@ -140,5 +160,5 @@ void heartbeats_report_state(const struct heartbeats *h)
                           "paused or lacks heartbeat.interval.ms: see its status in Kafka Connect",
                           h->silent->name);
     }
-    drs_connector_report(h->client->connector, h->silent != NULL ? &failure : NULL);
+    drs_connector_report(h->client->connector, failure.code != 0 ? &failure : NULL);
 }

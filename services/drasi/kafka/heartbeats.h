@@ -35,7 +35,8 @@ void heartbeats_reset_counts(struct heartbeats *h);
 bool heartbeats_have_passed(const struct heartbeats *h);
 /* Looks for heartbeats that have stopped. The arrays have an offset for each partition. */
 bool heartbeats_find_silence(struct heartbeats *h, const int64_t *reached, const int64_t *ends);
-/* Sets the source's state: Failing during such a silence, else Running. */
+/* Sets the source's state: Failing during such a silence or while heartbeats are too rare to count,
+ * else Running. */
 void heartbeats_report_state(const struct heartbeats *h);
 
 #endif

@@ -322,6 +322,7 @@ static int add_change(struct source *s, const struct kafka_message *m,
     CHASSIS_TRY(drs_debezium_add(d, *change, m->topic->n_partitions == 1, arena, err));
     if (drs_debezium_begins_snapshot(d)) {
         close_gaps(s, m->topic);
+        drs_repeats_forget_partition(&s->feed, d->partition);
     }
     if (change->truncate && m->topic->n_partitions > 1) {
         warn_of_truncation(s, m->topic, change->label);

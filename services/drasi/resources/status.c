@@ -243,6 +243,17 @@ static char *describe_loss(struct drs_value body, const struct drs_source_progre
                                     : "an element grew beyond 64 KiB, or middleware failed");
 }
 
+/* NULL unless a repetition is unfinished. Until its end, the skipped events may be new ones. */
+static char *describe_skipping(const struct drs_source_progress *progress,
+                               struct chassis_arena *arena)
+{
+    return drs_feed_is_skipping(progress->state)
+               ? chassis_arena_strdup(
+                     arena, "it has skipped events that seem repeated, and Debezium has not yet "
+                            "come to its newest event: if this stays, run dctl sources load")
+               : NULL;
+}
+
 static int review_source(struct chassis_txn *txn, const struct drs_resource *source,
                          const struct drs_source_progress *progress, int64_t now_ms,
                          struct drs_warnings *warnings, struct chassis_arena *arena,
@@ -258,17 +269,14 @@ static int review_source(struct chassis_txn *txn, const struct drs_resource *sou
         return 0;
     }
     struct drs_value properties = drs_value_get(body, "properties");
-    char *removal = drs_debezium_describe_removal(source, properties, progress, arena);
-    if (*ret_loss == NULL) {
-        *ret_loss = removal;
-    } else if (removal != NULL) {
-        drs_warn(warnings, arena, chassis_view_str(removal));
-    }
-    if (drs_feed_is_skipping(progress->state)) {
-        drs_warn(
-            warnings, arena,
-            chassis_view_str("it skips events that seem repeated, and Debezium has not yet "
-                             "come to its newest event: if this stays, run dctl sources load"));
+    char *further[] = {drs_debezium_describe_removal(source, properties, progress, arena),
+                       describe_skipping(progress, arena)};
+    for (size_t i = 0; i < sizeof further / sizeof further[0]; i++) {
+        if (*ret_loss == NULL) {
+            *ret_loss = further[i];
+        } else if (further[i] != NULL) {
+            drs_warn(warnings, arena, chassis_view_str(further[i]));
+        }
     }
     drs_debezium_check_cascades(properties, progress, warnings, arena);
     struct drs_value keys = drs_value_get(properties, "keys");
@@ -322,7 +330,8 @@ int drs_status_read(struct chassis_txn *txn, const struct drs_resource *resource
     }
     char *rest = valid_text(resource->warnings, arena);
     bool is_marked = rest[0] != '\0' && rest[strlen(rest) - 1] == '\n'; /* by the supervisor */
-    if (is_marked || strstr(rest, "a change set cost too much") == rest) {
+    if (is_marked || strstr(rest, "a change set cost too much") == rest ||
+        strstr(rest, "the source " DRS_NO_TABLES) == rest) {
         status->incident = chassis_arena_strndup(arena, rest, strcspn(rest, "\n"));
     }
     while (rest != NULL && *rest != '\0') {

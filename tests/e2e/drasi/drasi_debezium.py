@@ -208,6 +208,25 @@ def troubles_of_kafka(running):
     check("hunter" not in rest.node.output(), "no password is logged")
 
 
+def the_client_certificate_is_bound_as_a_secret(running):
+    authority, context = Authority(running.directory("tls")), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*authority.issue("kafka", "IP:127.0.0.1", "DNS:localhost", "DNS:127.0.0.1"))
+    context.load_verify_locations(authority.ca)
+    context.verify_mode = ssl.CERT_REQUIRED
+    own, other, plain = (running.add(kafka_broker.Broker(tls)) for tls in (context, context, None))
+    certificate, key = authority.issue("drasi")
+    rest = drasi.single(running, [f"--drasi.sources.ca={authority.ca}", f"--drasi.kafka.key={key}",
+                                  f"--drasi.kafka.certificate={certificate}",
+                                  f"--drasi.secret-hosts=drasi/kafka.certificate@{own.url}"])
+    for name, broker in ("own", own), ("plain", plain):
+        append(broker, "a", 1)
+        rest.source(name, "Debezium", brokers=[broker.url], topics=["orders"], ssl=broker is own)
+        rest.query(name, ORDERS, [name])
+        shows(rest, f"the source '{name}' reads its broker", name, a=1)
+    rest.source("other", "Debezium", brokers=[own.url, other.url], topics=["orders"], ssl=True)
+    says(rest, "sources", "other", "'drasi/kafka.certificate' may not be sent to that host")
+
+
 def compaction_during_a_stop(running):
     broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
     for key in "abc":
@@ -334,7 +353,7 @@ def ten_times_the_events(running):
     drasi.grows_linearly(rest, "shop", "MATCH (o:orders) RETURN count(o) AS n", write, "events")
 
 
-main(envelopes_on_a_stream, troubles_of_kafka, compaction_during_a_stop,
-     timers_wait_behind_an_open_transaction, a_clock_that_is_behind_is_reported,
+main(envelopes_on_a_stream, troubles_of_kafka, the_client_certificate_is_bound_as_a_secret,
+     compaction_during_a_stop, timers_wait_behind_an_open_transaction, a_clock_that_is_behind_is_reported,
      unreadable_events_name_their_setting, a_label_without_rows_warns,
      *[ten_times_the_events] * ALL)

@@ -9,6 +9,7 @@ import kafka_broker
 from consumers import becomes, says
 from debezium import ORDERS, add, event, on_a_stream, shows, snapshot, with_schema
 from e2e import check, dctl_ok, main, wait_for
+from findings import findings
 
 HEARTBEATS = "__debezium-heartbeat.erp"
 UNPAID = "MATCH (o:orders) WHERE drasi.trueFor(o.v = 'new', duration('PT1S')) RETURN o.id AS id"
@@ -84,13 +85,41 @@ def timers_wait_for_heartbeats(running):
     check(rest.node.output().count("loading") == 1, "their topic was taken out without a load")
 
 
+def rare_heartbeats_are_named(running):
+    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running, ["--drasi.sources.timeout=60s"])
+    for ago_min in (22, 11, 0):
+        add(broker, {"serverName": "erp"}, {"ts_ms": now_ms() - 60000 * ago_min}, HEARTBEATS)
+    add(broker, {"id": "a"}, event("r", {"id": "a", "v": "new"}))
+    rest.source("shop", "Debezium", brokers=[broker.url], topics=["orders", HEARTBEATS])
+    rest.query("unpaid", UNPAID, ["shop"], wait=False)
+    says(rest, "sources", "shop", "more than 10 minutes apart")
+    says(rest, "continuousQueries", "unpaid", "so no timer can run")
+    add(broker, {"serverName": "erp"}, {"ts_ms": now_ms()}, HEARTBEATS)
+    becomes(lambda: rest.status("sources", "shop")["state"], "Running", "a shorter interval ends that")
+
+
+def start_on_a_platform(running, *flags):
+    """A Drasi, and a function that gives the reason of a source's incident in dctl status, or ""."""
+    at = running.service("blueprint").address
+    rest = drasi.single(running, [f"--service.entrypoint=http://{at}", *flags])
+    return rest, lambda source: findings(at).get(f"source-incident/{source}", "")
+
+
 def misspelt_topics_are_named(running):
-    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running, ["--drasi.sources.timeout=1s"])
+    broker = running.add(kafka_broker.Broker())
+    rest, find_incident = start_on_a_platform(running, "--drasi.sources.timeout=1s")
     add(broker, {"serverName": "erp"}, {"ts_ms": now_ms()}, HEARTBEATS)
     add(broker, {"id": "a"}, event("r", {"id": "a", "v": 1}))
     rest.source("lost", "Debezium", brokers=[broker.url], topics=["ordres", HEARTBEATS])
     rest.query("empty", ORDERS, ["lost"], wait=False)
-    says(rest, "continuousQueries", "empty", "finds no topic of a table")
+
+    def beat_and(read):
+        add(broker, {"serverName": "erp"}, {"ts_ms": now_ms()}, HEARTBEATS)
+        return read()
+    becomes(lambda: beat_and(lambda: "finds no topic" in warnings_of(rest, "continuousQueries", "empty")),
+            True, "the query warns")
+    becomes(lambda: beat_and(lambda: "'ordres' does not exist" in find_incident("lost")), True,
+            "dctl status names the topic")
     rest.source("deaf", "Debezium", brokers=[broker.url], topics=["orders", HEARTBEATS + "s"])
     says(rest, "sources", "deaf", f"topic '{HEARTBEATS}s' does not exist")
 
@@ -98,6 +127,7 @@ def misspelt_topics_are_named(running):
     rest.query("q", ORDERS, ["shop"])
     rest.query("unpaid", UNPAID, ["shop"])
     check("no topic" not in warnings_of(rest, "continuousQueries", "q"), "one table may be empty")
+    check(find_incident("shop") == "", "which is no finding")
     add(broker, {"id": "a"}, event("c", {"id": "a", "v": "new"}, db="other", ts_ms=now_ms()))
     wait_for("an alarm", lambda: rest.rows("unpaid"), 90)
     add(broker, {"id": "b"}, event("c", {"id": "b", "v": 1}, ts_ms=EARLIER_MS))
@@ -117,18 +147,18 @@ def of_mysql(key, v, file, pos, **more):
                  **more)
 
 
-def follow_orders(running):
+def follow_orders(running, rest=None, topic="orders"):
     """A Drasi with the queries `q` and `new`, the broker, and a function that sends events."""
-    broker, rest = running.add(kafka_broker.Broker()), drasi.single(running)
+    broker, rest = running.add(kafka_broker.Broker()), rest or drasi.single(running)
 
     def send(*events):
         for one in events:
             key = {"id": (one["after"] or one["before"])["id"]}
-            add(broker, key, one)
+            add(broker, key, one, topic)
             if one["op"] == "d":
-                add(broker, key, None)
+                add(broker, key, None, topic)
     send(event("r", {"id": "z", "v": 0}))
-    rest.source("shop", "Debezium", brokers=[broker.url], topics=["orders"])
+    rest.source("shop", "Debezium", brokers=[broker.url], topics=[topic])
     rest.query("q", ORDERS, ["shop"])
     rest.query("new", NEW, ["shop"])
     return rest, broker, send
@@ -166,6 +196,7 @@ def repeated_events_of_mysql_are_skipped(running):
     send(*first, *first, of_mysql("b", 1, 10, 200, gtid="u:7"))
     shows(rest, "the log goes on in its next file", a=1, b=1, z=0)
     check(drasi.ever_added(rest, "new") == ["a"], "no row has come twice")
+    check(rest.metric('drasi_repeats_skipped_total{source="shop"}') == 1, "the skipped event is counted")
     send(of_mysql("b", 2, 2, 100, gtid="u:8"))
     shows(rest, "after a failover the position is lower, but not the GTID", a=1, b=2, z=0)
     last = [of_mysql("c", "new", 2, 500, gtid="u:9"), of_mysql("c", 1, 2, 600, gtid="u:9")]
@@ -191,6 +222,28 @@ def new_events_are_not_skipped_in_silence(running):
     send(of_postgres("c", "d", 1, 50, 6, 60))
     shows(rest, "and none of this table is skipped again", a=1, b=1, c=1, d=1, z=0)
     becomes(lambda: warnings_of(rest, "sources", "shop"), "", "the warning has ended")
+
+
+def an_interrupted_repetition_keeps_its_warning(running):
+    rest, find_incident = start_on_a_platform(running)
+    _, broker, send = follow_orders(running, rest, "shop.dbo.orders")
+    send(of_mysql("a", 1, 1, 200), of_mysql("b", 1, 1, 100), event("r", {"id": "z", "v": 1}))
+    shows(rest, "an event is skipped, and a row of an incremental snapshot comes", a=1, z=1)
+    check("has not yet come" in warnings_of(rest, "sources", "shop"), "the warning stays")
+    wait_for("the finding", lambda: "has skipped events" in find_incident("shop"), 90, 0.3)
+    send(*snapshot("first", "last", a=1, b=1), of_mysql("a", 2, 1, 400))
+    shows(rest, "a whole snapshot brings the row", a=2, b=1)
+    check("skipped" not in warnings_of(rest, "sources", "shop"), "and ends the warning")
+
+    with broker.changed:
+        send(of_mysql("c", 1, 1, 300))
+        broker.topics["shop.dbo.orders"].high += 1
+        send(of_mysql("a", 3, 1, 500))
+    says(rest, "sources", "shop", "events of 'orders' were skipped as repeated, but may be new")
+    says(rest, "continuousQueries", "q", "may have left out rows of 'orders'")
+    send(of_mysql("a", "new", 1, 400), of_mysql("a", 3, 1, 500), of_mysql("b", 2, 1, 600))
+    shows(rest, "the events behind a gap come", a=3, b=2)
+    check(drasi.ever_added(rest, "new") == [], "and later repetitions are still skipped")
 
 
 def repeated_events_on_a_stream_are_skipped(running):
@@ -282,7 +335,8 @@ def texts_that_compare_otherwise_warn(running):
         check(words in warnings if words else not warnings, f"{label}, {condition}: '{warnings}'")
 
 
-main(timers_wait_for_heartbeats, misspelt_topics_are_named, repeated_events_of_postgres_are_skipped,
-     repeated_events_of_mysql_are_skipped, new_events_are_not_skipped_in_silence,
+main(timers_wait_for_heartbeats, rare_heartbeats_are_named, misspelt_topics_are_named,
+     repeated_events_of_postgres_are_skipped, repeated_events_of_mysql_are_skipped,
+     new_events_are_not_skipped_in_silence, an_interrupted_repetition_keeps_its_warning,
      repeated_events_on_a_stream_are_skipped, an_added_topic_needs_a_snapshot, cascades_of_mysql_warn,
      texts_that_compare_otherwise_warn)

@@ -12,6 +12,12 @@
 
 enum { LABELS_MAX = 1024, LABEL_BYTES = 16 };
 
+static struct chassis_counter *find_repeats_counter(const struct drs_connector *c)
+{
+    return chassis_counter("drasi_repeats_skipped_total", "Events that were skipped as repeated.",
+                           &(struct chassis_label){"source", c->spec.name}, 1);
+}
+
 void drs_debezium_init(struct drs_debezium *d, struct drs_connector *c, struct drs_feed *feed)
 {
     struct chassis_buf json = {0};
@@ -24,6 +30,7 @@ void drs_debezium_init(struct drs_debezium *d, struct drs_connector *c, struct d
     snprintf(d->origin, sizeof d->origin, "%016" PRIx64, chassis_fnv1a(json.data, json.len));
     chassis_buf_fini(&json);
     feed->mirrors = feed->replays = true;
+    find_repeats_counter(c); /* it begins at 0, so that the first event is an increase */
 }
 
 void drs_debezium_fini(struct drs_debezium *d)
@@ -89,7 +96,7 @@ bool drs_debezium_skip_repeat(struct drs_debezium *d, const struct drs_feed_chan
                               bool is_next)
 {
     if (!is_next) {
-        drs_repeats_forget_partition(d->feed, d->partition);
+        drs_repeats_interrupt_partition(d->feed, d->partition);
     }
     enum drs_repeat repeat = d->feed->loading
                                  ? DRS_REPEAT_NONE
@@ -102,10 +109,14 @@ bool drs_debezium_skip_repeat(struct drs_debezium *d, const struct drs_feed_chan
         (void)drs_feed_note_omission(d->feed, (struct drs_omission){.label = label});
         drs_connector_warn_of_label(d->connector, label,
                                     "events of '%s' were skipped as repeated, but may be new: run "
-                                    "dctl sources load. No more of them are skipped",
+                                    "dctl sources load",
                                     change->label);
     }
-    return repeat == DRS_REPEAT_BEGINS || repeat == DRS_REPEAT_GOES_ON;
+    bool skips = repeat == DRS_REPEAT_BEGINS || repeat == DRS_REPEAT_GOES_ON;
+    if (skips) {
+        chassis_counter_add(find_repeats_counter(d->connector), 1);
+    }
+    return skips;
 }
 
 /* --- which ids are taken --- */

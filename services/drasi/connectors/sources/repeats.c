@@ -5,7 +5,8 @@
 #include "base/assert.h"
 
 /* The feed's `positions` are entries of these numbers. The highest byte of TIME_MS is the state. With
- * a GTID, COMMIT is the position of the transaction's first event. */
+ * a GTID, COMMIT is the position of the transaction's first event. A repetition that was interrupted
+ * stays SKIPPING, with zeros for its position. */
 enum field { PARTITION, LOG, COMMIT, TRANSACTION, CHANGE, GTID, TIME_MS, FIELDS };
 enum state { FOLLOWING, SKIPPING, UNORDERED };
 
@@ -72,7 +73,8 @@ enum drs_repeat drs_repeats_judge_event(struct drs_feed *feed, uint64_t partitio
     }
     bool is_last = position.change == get_field(entry, CHANGE) || has_last_gtid(entry, position);
     bool is_refuted = was_skipping && !is_last;
-    set_state(entry, is_refuted ? UNORDERED : FOLLOWING);
+    bool has_misled = is_refuted && get_field(entry, CHANGE) != 0;
+    set_state(entry, has_misled ? UNORDERED : FOLLOWING);
     return is_refuted ? DRS_REPEAT_REFUTED : DRS_REPEAT_NONE;
 }
 
@@ -80,7 +82,7 @@ void drs_repeats_note_event(struct drs_feed *feed, uint64_t partition,
                             struct drs_log_position position)
 {
     if (position.log == 0) {
-        drs_repeats_forget_partition(feed, partition);
+        drs_repeats_interrupt_partition(feed, partition);
         return;
     }
     uint8_t *entry = find_entry(feed, partition, position.log);
@@ -110,12 +112,12 @@ void drs_repeats_note_event(struct drs_feed *feed, uint64_t partition,
 }
 
 /* NULL stands for all partitions. */
-static void forget_entries(struct drs_feed *feed, const uint64_t *partition)
+static void forget_entries(struct drs_feed *feed, const uint64_t *partition, bool keeps_skipping)
 {
     size_t kept = 0;
     for (size_t at = 0; at + ENTRY_BYTES <= feed->positions.len; at += ENTRY_BYTES) {
         const uint8_t *entry = feed->positions.data + at;
-        if (get_state(entry) == UNORDERED ||
+        if (get_state(entry) == UNORDERED || (keeps_skipping && get_state(entry) == SKIPPING) ||
             (partition != NULL && get_field(entry, PARTITION) != *partition)) {
             memmove(feed->positions.data + kept, entry, ENTRY_BYTES);
             kept += ENTRY_BYTES;
@@ -124,14 +126,26 @@ static void forget_entries(struct drs_feed *feed, const uint64_t *partition)
     feed->positions.len = kept;
 }
 
+void drs_repeats_interrupt_partition(struct drs_feed *feed, uint64_t partition)
+{
+    forget_entries(feed, &partition, true);
+    for (size_t at = 0; at + ENTRY_BYTES <= feed->positions.len; at += ENTRY_BYTES) {
+        uint8_t *entry = feed->positions.data + at;
+        if (get_field(entry, PARTITION) == partition && get_state(entry) == SKIPPING) {
+            memset(entry + sizeof(uint64_t) * COMMIT, 0, sizeof(uint64_t) * (FIELDS - COMMIT));
+            set_state(entry, SKIPPING);
+        }
+    }
+}
+
 void drs_repeats_forget_partition(struct drs_feed *feed, uint64_t partition)
 {
-    forget_entries(feed, &partition);
+    forget_entries(feed, &partition, false);
 }
 
 void drs_repeats_forget_all(struct drs_feed *feed)
 {
-    forget_entries(feed, NULL);
+    forget_entries(feed, NULL, false);
 }
 
 bool drs_repeats_is_skipping(struct chassis_view positions)
