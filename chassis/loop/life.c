@@ -98,7 +98,8 @@ static int start(const char *name, bool serving, struct chassis_loop **ret_loop,
     loop->executor.ops = &loop_ops;
     loop->executor.name = loop->name;
     loop->alarm_due_ns = UINT64_MAX;
-    loop->wake_fd = loop->epoll_fd = loop->timer_fd = -1;
+    loop->wake_fd = loop->epoll_fd = -1;
+    atomic_init(&loop->timer_fd, -1);
     loop->n_ready = 1;
     chassis_backup_poller_init(&loop->backup_poller, loop_backup_step, loop);
     loop->serving = serving;
