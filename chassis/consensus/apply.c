@@ -8,6 +8,7 @@
 #include "consensus/propose.h"
 #include "consensus/read.h"
 #include "consensus/checksum.h"
+#include "consensus/space.h"
 #include "consensus/upgrade.h"
 #include "os/os.h"
 
@@ -112,7 +113,8 @@ static int fill_batch(const struct chassis_journal_record *record, void *data)
     e->offset = b->payloads.len;
     e->len = record->payload.len;
     chassis_buf_append_view(&b->payloads, record->payload);
-    return record->index == f->limit || b->n == NODE_SUBMIT_ENTRIES;
+    b->stores = space_stores_alone(b->node, record);
+    return b->stores || record->index == f->limit || b->n == NODE_SUBMIT_ENTRIES;
 }
 
 /* Decodes the payloads and attaches the proposals that wait for them. */
@@ -207,7 +209,7 @@ static bool apply_early(struct chassis_consensus *n, uint64_t limit)
 static bool is_lone(struct chassis_consensus *n, const struct apply_batch *b)
 {
     const struct chassis_proposal *p = b->entries[0].proposal;
-    return b->n == 1 && p != NULL && p->quick && p->early && p->executor != NULL &&
+    return b->n == 1 && !b->stores && p != NULL && p->quick && p->early && p->executor != NULL &&
            b->payloads.len <= NODE_LONE_BYTES && n->batches_out == 1 &&
            atomic_load(&n->outstanding) == 1;
 }

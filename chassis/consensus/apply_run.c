@@ -400,7 +400,7 @@ void apply_batch_run(struct chassis_task *task)
     n->applier.term = b->last_term;
     n->applier.entries += b->n;
     n->applier.bytes += b->payloads.len;
-    if (finish_run(n, b, true)) {
+    if (finish_run(n, b, true) || b->stores) {
         store_run(n);
         finish_run(n, b, false);
     } else if (may_commit) {

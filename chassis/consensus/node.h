@@ -160,7 +160,8 @@ struct apply_batch {
     struct chassis_consensus *node;
     chassis_task_fn done; /* on the loop, when the batch is applied */
     unsigned n;
-    bool lone; /* one small, quick command, and nothing else is under way */
+    bool lone;   /* one small, quick command, and nothing else is under way */
+    bool stores; /* the transaction ends with it */
     uint64_t last_index, last_term;
     struct chassis_buf payloads;
     struct apply_entry entries[NODE_SUBMIT_ENTRIES];

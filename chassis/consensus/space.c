@@ -253,6 +253,20 @@ bool space_expects_room(struct chassis_consensus *n)
 
 /* --- the disks of the other voters --- */
 
+/* Peers tell only their level. These shares of the reserve lie below the marks of space_plan.h. */
+uint64_t chassis_consensus_room_of_peers(struct chassis_consensus *n)
+{
+    enum { LOW_DIVISOR = 2, FULL_DIVISOR = 16 };
+    uint64_t room = UINT64_MAX;
+    peer_foreach (p, n) {
+        if (p->health.disk != CHASSIS_ROOM_ENOUGH) {
+            bool is_full = p->health.disk == CHASSIS_ROOM_FULL;
+            room = MIN(room, n->o.reserve_bytes / (is_full ? FULL_DIVISOR : LOW_DIVISOR));
+        }
+    }
+    return room;
+}
+
 /* Counts the connected voters, and this node, that store the entries of this level. */
 static unsigned count_storing(const struct chassis_consensus *n, enum disk_accepts level)
 {
@@ -387,6 +401,12 @@ static bool frees_room(const struct chassis_consensus *n,
     return entry->type != RAFT_COMMAND || envelope_decode(entry->payload, &e) != 0 ||
            e.kind != ENVELOPE_SERVICE ||
            space_plan_accepts(ACCEPTS_DELETIONS, frees_of(n, e.command));
+}
+
+bool space_stores_alone(const struct chassis_consensus *n,
+                        const struct chassis_journal_record *entry)
+{
+    return n->space.disk != CHASSIS_ROOM_ENOUGH && n->o.records == NULL && frees_room(n, entry);
 }
 
 /* Whether the other voters commit ordinary entries without this node. */

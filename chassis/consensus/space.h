@@ -71,6 +71,12 @@ bool space_refuses_disk(const struct chassis_consensus *n, struct chassis_view c
 /* Whether these entries may use the journal's reserve. */
 bool space_lends_reserve(struct chassis_consensus *n, const struct chassis_journal_record *entries,
                          unsigned count);
+/* The free bytes that a compaction can count on at every other node. UINT64_MAX if all have room. */
+uint64_t chassis_consensus_room_of_peers(struct chassis_consensus *node);
+/* Whether the store must commit right after this entry. A transaction uses no page again that it has
+ * freed, so the deletions that a late follower applies together could copy most of its store. */
+bool space_stores_alone(const struct chassis_consensus *n,
+                        const struct chassis_journal_record *entry);
 /* Whether no majority stores any entry, and no room is being made. Proposals would wait in vain. */
 bool space_blocks_entries(struct chassis_consensus *n);
 /* Whether this node takes a command of its own callers, as far as its disk decides that. With

@@ -228,7 +228,7 @@ struct compaction {
     bool in_doubt; /* then nothing counts as old */
     uint64_t retain;
     uint64_t used_bytes, limit_bytes; /* of the store */
-    uint64_t versions_max;            /* 0 = the disk has room for a copy of all pages */
+    uint64_t versions_max;            /* 0 = every disk has room for a copy of all pages */
     enum chassis_compaction need;
     uint64_t target;
     uint64_t pause_ms; /* before the next compaction */
@@ -414,10 +414,11 @@ static void compact(struct bp_kv *kv, enum chassis_compaction need)
                            .retain = kv->replica->retain,
                            .need = need,
                            .pause_ms = 1};
-    if (status.disk_room != CHASSIS_ROOM_ENOUGH &&
-        status.disk_free_bytes < status.store_used_bytes) {
-        c.versions_max =
-            MIN(status.disk_free_bytes / VERSION_DISK_BYTES + 1, STEPS_MAX * COMPACT_STEP);
+    uint64_t room =
+        MIN(status.disk_room != CHASSIS_ROOM_ENOUGH ? status.disk_free_bytes : UINT64_MAX,
+            chassis_consensus_room_of_peers(kv->options.consensus));
+    if (room < status.store_used_bytes) {
+        c.versions_max = MIN(room / VERSION_DISK_BYTES + 1, STEPS_MAX * COMPACT_STEP);
     }
     struct chassis_error err = {0};
     if (replica_store_read(kv->options.consensus, plan_compaction, &c, &err) != 0) {

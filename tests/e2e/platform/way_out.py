@@ -5,6 +5,7 @@ import os
 import random
 import re
 import shutil
+import signal
 import subprocess
 from collections.abc import Callable
 
@@ -388,6 +389,29 @@ def two_full_followers_still_store_deletions(running):
     follow_the_error(nodes)
 
 
+@heavy(FILLS)
+def a_full_follower_catches_up_with_deletions(running):
+    """In one transaction they would copy nearly every page of its store."""
+    nodes = Blueprint(running, 3, mib=128)
+    nodes.prepare()
+    for _ in range(200):
+        nodes.grow()
+    leader = nodes.leader()
+    followers = [node for node in nodes.nodes if node is not leader]
+    late = followers[0]
+    nodes.leave_free(7 * MIB, followers)
+    wait_for("their full disks", lambda: "deletions are accepted" in nodes.grow(), 60, 0)
+    late.server.freeze()
+    done = dctl(leader.address, "kv", "del", "--prefix", "device/", "--yes", seconds=300)
+    check(done.code == 0, f"the others delete the records {done.err}")
+    wait_for("their compaction", lambda: "there is space again" in followers[1].output(), PATIENCE, 0.1)
+    late.server.process.send_signal(signal.SIGCONT)
+    applied = "chassis_consensus_applied_index"
+    wanted = leader.metric(applied)
+    wait_for("its deletions", lambda: not late.alive() or late.metric(applied) >= wanted, PATIENCE, 0.1)
+    check(late.alive() and late.stop() == 0, "the follower has stored them")
+
+
 def the_folder_moves_to_a_larger_disk(running):
     """The last step of the page."""
     nodes = Blueprint(running, 1)
@@ -408,4 +432,5 @@ main(blueprint_alone, blueprint_as_three, catalyst_alone, catalyst_as_three, dra
      drasi_alone, drasi_as_three, blueprint_and_draco_that_the_latest_release_has_filled,
      an_emptied_store_gives_its_room_back, two_full_followers_are_named,
      two_full_followers_of_catalyst_are_named, two_full_followers_still_store_deletions,
+     a_full_follower_catches_up_with_deletions,
      the_folder_moves_to_a_larger_disk, *[all_that_the_latest_release_has_filled] * ALL)
