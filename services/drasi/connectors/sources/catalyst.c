@@ -340,9 +340,7 @@ static void note_gap(struct source *s, const EVENTS(Gap) * gap, uint64_t offset)
     uint64_t first = gap->from_sequence, last = gap->to_sequence - 1;
     set_gap(s, last < offset ? first : MAX(first, offset), last < offset ? first : last);
     close_holes(s, first, last);
-    if (s->has_envelopes) {
-        drs_debezium_note_gap(&s->debezium);
-    }
+    drs_debezium_note_gap(&s->debezium);
     s->feed.read.offset = MAX(s->feed.read.offset, last + 1);
     drs_feed_end_set(&s->feed);
     warn_of_gap(s);

@@ -357,6 +357,9 @@ int drs_debezium_add(struct drs_debezium *d, struct drs_feed_change change, bool
 
 void drs_debezium_note_gap(struct drs_debezium *d)
 {
+    if (d->feed == NULL) { /* the source has plain events, and has left it zeroed */
+        return;
+    }
     chassis_buf_clear(&d->renewed);
     drs_repeats_forget_all(d->feed);
     drs_snapshots_forget(&d->snapshots);
