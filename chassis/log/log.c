@@ -37,7 +37,8 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* modules, rules */
 static struct chassis_log_module *modules;
 static struct rule *rules;
 
-static _Thread_local bool is_writing;
+/* If no thread-local variable of a program is aligned, mold 1.10 may begin RELRO in an unmapped page. */
+static _Thread_local _Alignas(16) bool is_writing;
 static pthread_mutex_t sink_lock = PTHREAD_MUTEX_INITIALIZER; /* sink and everything in it */
 static struct chassis_log_sink *default_sink, *sink;
 static _Atomic(const struct chassis_log_observer *) observer;
