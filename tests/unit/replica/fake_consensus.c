@@ -168,3 +168,8 @@ void chassis_consensus_transfer(struct chassis_consensus *node, uint64_t target,
 {
     done(CHASSIS_UNIMPLEMENTED, "one node", data);
 }
+
+uint64_t chassis_consensus_room_of_peers(struct chassis_consensus *node)
+{
+    return UINT64_MAX;
+}
