@@ -88,7 +88,7 @@ function(chassis_umbrella)
     target_include_directories(chassis PUBLIC
         $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/chassis/include>
         $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/chassis>)
-    target_link_libraries(chassis PUBLIC Threads::Threads ${libs} outside::protobuf_c)
+    target_link_libraries(chassis PUBLIC Threads::Threads ${libs} draft::protobuf_c)
 endfunction()
 
 include(Service) # chassis_service()

@@ -1,4 +1,4 @@
-# The outside libraries, each as one target outside::<name>; only the module named beside it in
+# The outside libraries, each as one target draft::<name>; only the module named beside it in
 # chassis/README.md links it.
 find_package(PkgConfig REQUIRED)
 
@@ -20,8 +20,8 @@ function(draft_write_left_out)
 endfunction()
 
 function(draft_outside_library name pkg)
-    pkg_check_modules(OUTSIDE_${name} REQUIRED IMPORTED_TARGET GLOBAL ${pkg})
-    add_library(outside::${name} ALIAS PkgConfig::OUTSIDE_${name})
+    pkg_check_modules(DRAFT_OUTSIDE_${name} REQUIRED IMPORTED_TARGET GLOBAL ${pkg})
+    add_library(draft::${name} ALIAS PkgConfig::DRAFT_OUTSIDE_${name})
     set(DRAFT_PKG_${name} ${pkg} PARENT_SCOPE) # for the installed package
 endfunction()
 
@@ -33,11 +33,11 @@ endif()
 
 # pkgconf takes seconds to walk through all of Abseil, which a shared gRPC brings along by itself.
 set(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH} 3)
-unset(OUTSIDE_grpc_FOUND CACHE) # another version may have come since
+unset(DRAFT_OUTSIDE_grpc_FOUND CACHE) # another version may have come since
 draft_outside_library(grpc grpc)
 unset(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH})
-if(OUTSIDE_grpc_VERSION VERSION_LESS 29) # the version of its core
-    message(FATAL_ERROR "Draft needs gRPC 1.51 (core 29) or newer, and this one has core ${OUTSIDE_grpc_VERSION}.")
+if(DRAFT_OUTSIDE_grpc_VERSION VERSION_LESS 29) # the version of its core
+    message(FATAL_ERROR "Draft needs gRPC 1.51 (core 29) or newer, and this one has core ${DRAFT_OUTSIDE_grpc_VERSION}.")
 endif()
 include(${CMAKE_CURRENT_LIST_DIR}/StaticGrpc.cmake)
 draft_outside_library(lmdb lmdb)
@@ -71,7 +71,7 @@ if(NOT LLHTTP_SOURCES)
             "with llhttp/llhttp.c and include/llhttp/llhttp.h (/usr/share, with Debian's node-llhttp).")
     endif()
     draft_outside_library(llhttp libllhttp)
-    set(LLHTTP_LIBRARY outside::llhttp)
+    set(LLHTTP_LIBRARY draft::llhttp)
 else() # for the list of parts of a release
     set(describe ${CMAKE_CURRENT_LIST_DIR}/package-of.sh node-llhttp ${DRAFT_LLHTTP_ROOT})
     execute_process(COMMAND ${describe} [[${Version}]] OUTPUT_VARIABLE llhttp_version)
@@ -90,8 +90,8 @@ endif()
 find_path(DRAFT_WSLAY_INCLUDE wslay/wslay.h)
 find_library(DRAFT_WSLAY_LIBRARY wslay)
 if(DRAFT_WSLAY_INCLUDE AND DRAFT_WSLAY_LIBRARY)
-    add_library(outside::wslay INTERFACE IMPORTED GLOBAL)
-    target_link_libraries(outside::wslay INTERFACE -Wl,--push-state,--as-needed,${DRAFT_WSLAY_LIBRARY},--pop-state)
+    add_library(draft::wslay INTERFACE IMPORTED GLOBAL)
+    target_link_libraries(draft::wslay INTERFACE -Wl,--push-state,--as-needed,${DRAFT_WSLAY_LIBRARY},--pop-state)
 else()
     draft_leave_out(WebSockets libwslay-dev)
 endif()
@@ -120,7 +120,7 @@ endif()
 add_library(draft_outside_raft STATIC IMPORTED GLOBAL)
 set_target_properties(draft_outside_raft PROPERTIES IMPORTED_LOCATION ${DRAFT_RAFT_LIBRARY}
     INTERFACE_SYSTEM_INCLUDE_DIRECTORIES ${DRAFT_RAFT_INCLUDE} INTERFACE_INCLUDE_DIRECTORIES ${DRAFT_RAFT_INCLUDE})
-add_library(outside::raft ALIAS draft_outside_raft)
+add_library(draft::raft ALIAS draft_outside_raft)
 
 # nanopb and mbedTLS as sources, for the device library. Without them it is left out. The glob makes a
 # configured tree notice that ./dev has fetched them.

@@ -1,6 +1,6 @@
 # Draft inside another project. It gets the targets of the installed package, on the archives of Library.cmake.
 get_property(outside GLOBAL PROPERTY CHASSIS_LIBS)
-list(FILTER outside EXCLUDE REGEX "^(draft_proto_|outside::raft$)")
+list(FILTER outside EXCLUDE REGEX "^(draft_proto_|draft::raft$)")
 list(REMOVE_DUPLICATES outside)
 add_library(chassis::chassis STATIC IMPORTED GLOBAL)
 set_target_properties(chassis::chassis PROPERTIES

@@ -16,8 +16,8 @@ set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME library)
 set(DRAFT_SERVICE_PREFIX "" CACHE STRING "In front of the installed names of the services")
 
 get_property(CHASSIS_OUTSIDE GLOBAL PROPERTY CHASSIS_LIBS)
-list(FILTER CHASSIS_OUTSIDE INCLUDE REGEX "^outside::")
-list(TRANSFORM CHASSIS_OUTSIDE REPLACE "^outside::" "")
+list(FILTER CHASSIS_OUTSIDE INCLUDE REGEX "^draft::")
+list(TRANSFORM CHASSIS_OUTSIDE REPLACE "^draft::" "")
 list(APPEND CHASSIS_OUTSIDE protobuf_c)
 list(REMOVE_DUPLICATES CHASSIS_OUTSIDE)
 list(REMOVE_ITEM CHASSIS_OUTSIDE raft grpc wslay)
@@ -28,12 +28,12 @@ endforeach()
 list(JOIN CHASSIS_PKGS " " CHASSIS_PKGS)
 if(NOT CHASSIS_GRPC_STATIC_LIBS) # with all of Abseil, which is slow to find
     execute_process(COMMAND ${CMAKE_COMMAND} -E env # gRPC may have been found by CMAKE_PREFIX_PATH
-        --modify "PKG_CONFIG_PATH=path_list_append:${OUTSIDE_grpc_LIBDIR}/pkgconfig"
+        --modify "PKG_CONFIG_PATH=path_list_append:${DRAFT_OUTSIDE_grpc_LIBDIR}/pkgconfig"
         ${PKG_CONFIG_EXECUTABLE} ${PKG_CONFIG_ARGN} --static --libs-only-l grpc
         OUTPUT_VARIABLE found OUTPUT_STRIP_TRAILING_WHITESPACE)
     set(CHASSIS_GRPC_STATIC_LIBS "${found}" CACHE INTERNAL "")
 endif()
-list(JOIN OUTSIDE_grpc_LDFLAGS " " CHASSIS_GRPC_LIBS)
+list(JOIN DRAFT_OUTSIDE_grpc_LDFLAGS " " CHASSIS_GRPC_LIBS)
 if(CMAKE_CROSSCOMPILING)
     string(REPLACE "-L$ENV{PKG_CONFIG_SYSROOT_DIR}" -L CHASSIS_GRPC_LIBS "${CHASSIS_GRPC_LIBS}")
 endif()
@@ -43,7 +43,7 @@ if(CMAKE_C_FLAGS MATCHES "--coverage") # tests link programs of their own to suc
 endif()
 
 # For -static. Debian 12 calls the archive of libuv uv_a, so a linker script leads -luv there.
-find_library(DRAFT_UV_A libuv_a.a HINTS ${OUTSIDE_uv_LIBDIR})
+find_library(DRAFT_UV_A libuv_a.a HINTS ${DRAFT_OUTSIDE_uv_LIBDIR})
 if(DRAFT_UV_A)
     file(CONFIGURE OUTPUT static/libuv.a CONTENT "INPUT(-luv_a)\n")
     install(FILES ${PROJECT_BINARY_DIR}/static/libuv.a DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis/static)

@@ -1,4 +1,4 @@
-# With DRAFT_STATIC_DCTL, outside::grpc stands for archives in a program that has the property STATIC_GRPC.
+# With DRAFT_STATIC_DCTL, draft::grpc stands for archives in a program that has the property STATIC_GRPC.
 #
 # Loading gRPC and its C++ libraries takes most of the time of a short command.
 # The program grows by 8 MB and gets an update of gRPC only with its next build, so packages leave the option off.
@@ -20,7 +20,7 @@ function(draft_record_dates record)
 endfunction()
 
 function(draft_offer_static_grpc)
-    get_property(shared TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_LIBRARIES)
+    get_property(shared TARGET PkgConfig::DRAFT_OUTSIDE_grpc PROPERTY INTERFACE_LINK_LIBRARIES)
     list(GET shared 0 libgrpc)
     cmake_path(GET libgrpc PARENT_PATH folder)
     file(GLOB abseil "${folder}/libabsl_*.a")
@@ -36,9 +36,9 @@ function(draft_offer_static_grpc)
         return()
     endif()
     set(wanted "$<BOOL:$<TARGET_PROPERTY:STATIC_GRPC>>")
-    set_property(TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_LIBRARIES
+    set_property(TARGET PkgConfig::DRAFT_OUTSIDE_grpc PROPERTY INTERFACE_LINK_LIBRARIES
         "$<${wanted}:${CMAKE_REQUIRED_LIBRARIES}>" "$<$<NOT:${wanted}>:${shared}>")
-    set_property(TARGET PkgConfig::OUTSIDE_grpc PROPERTY INTERFACE_LINK_DEPENDS "$<${wanted}:${record}>")
+    set_property(TARGET PkgConfig::DRAFT_OUTSIDE_grpc PROPERTY INTERFACE_LINK_DEPENDS "$<${wanted}:${record}>")
 endfunction()
 
 if(DRAFT_STATIC_DCTL AND NOT CMAKE_CROSSCOMPILING)

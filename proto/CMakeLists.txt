@@ -16,7 +16,7 @@ foreach(name any descriptor duration empty field_mask struct timestamp wrappers 
 endforeach()
 add_library(draft_proto_wkt STATIC ${made})
 target_include_directories(draft_proto_wkt SYSTEM PUBLIC $<BUILD_INTERFACE:${out}>)
-target_link_libraries(draft_proto_wkt PUBLIC outside::protobuf_c)
+target_link_libraries(draft_proto_wkt PUBLIC draft::protobuf_c)
 if(DRAFT_GENERATOR_ONLY)
     return()
 endif()

@@ -9,4 +9,4 @@ endif()
 draft_plugin(cache-redis redis/plugin.c)
 target_include_directories(${DRAFT_GUEST}cache-redis PRIVATE
     ${PROJECT_SOURCE_DIR}/chassis ${PROJECT_SOURCE_DIR}/chassis/include)
-target_link_libraries(${DRAFT_GUEST}cache-redis PRIVATE PkgConfig::DRAFT_HIREDIS outside::ssl outside::crypto)
+target_link_libraries(${DRAFT_GUEST}cache-redis PRIVATE PkgConfig::DRAFT_HIREDIS draft::ssl draft::crypto)

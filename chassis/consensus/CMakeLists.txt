@@ -14,4 +14,4 @@ chassis_module(NAME consensus LAYER 4
         recovery/convert.c recovery/proof.c recovery/recover.c recovery/restore.c recovery/staging.c
         recovery/survivor.c recovery/verify.c
     DEPS base log metrics os loop store journal proto auth net rpc
-    LIBS outside::raft)
+    LIBS draft::raft)

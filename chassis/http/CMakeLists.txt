@@ -12,7 +12,7 @@ chassis_module(NAME http LAYER 4
         pages/admin.c pages/openapi.c pages/pages.c
         protocols/codec.c protocols/connect.c protocols/grpc.c protocols/gzip.c protocols/rest.c protocols/rest_answer.c
     DEPS base log metrics os loop proto config auth net rpc
-    LIBS ${LLHTTP_LIBRARY} outside::nghttp2 outside::zlib)
+    LIBS ${LLHTTP_LIBRARY} draft::nghttp2 draft::zlib)
 
 if(LLHTTP_SOURCES) # before release 9, its strict mode is a choice
     set_source_files_properties(http1/request.c PROPERTIES COMPILE_OPTIONS "-isystem${LLHTTP_INCLUDE}")

@@ -7,5 +7,5 @@ if(DRAFT_RDKAFKA_FOUND)
     target_include_directories(draft_kafka_connection PUBLIC ${PROJECT_SOURCE_DIR}/chassis
         ${PROJECT_SOURCE_DIR}/chassis/include)
     target_link_libraries(draft_kafka_connection PRIVATE draft_options PkgConfig::DRAFT_RDKAFKA
-        outside::ssl outside::crypto)
+        draft::ssl draft::crypto)
 endif()

@@ -1,2 +1,2 @@
 chassis_module(NAME loop LAYER 2 SOURCES life.c loop.c timers.c child.c port.c probe.c signals.c socket.c standby.c
-    DEPS base os LIBS outside::uv)
+    DEPS base os LIBS draft::uv)

@@ -16,19 +16,19 @@ chassis_module(NAME rpc LAYER 3
         grpc/call.c grpc/channel.c grpc/library.c grpc/poller.c
         overload/jam.c overload/queue.c overload/rate.c overload/shed.c
     DEPS base log metrics os proto auth trace access
-    LIBS outside::grpc draft_proto_cluster draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)
+    LIBS draft::grpc draft_proto_cluster draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)
 
 # From 1.65 (core 42) on, gRPC logs through Abseil and takes no function for its log.
-if(OUTSIDE_grpc_VERSION VERSION_LESS 42)
+if(DRAFT_OUTSIDE_grpc_VERSION VERSION_LESS 42)
     set_property(SOURCE grpc/library.c APPEND PROPERTY COMPILE_DEFINITIONS DRAFT_GRPC_LOG_FUNCTION)
 endif()
 
 # The one function in C++ is optional, and needs nothing of C++'s library. As a source of the target it
 # would make every project that uses the chassis one of C++.
-set(compile_cxx ${CMAKE_C_COMPILER} -x c++ -std=c++17 -O2 -fPIC -fno-exceptions ${OUTSIDE_grpc_CFLAGS})
+set(compile_cxx ${CMAKE_C_COMPILER} -x c++ -std=c++17 -O2 -fPIC -fno-exceptions ${DRAFT_OUTSIDE_grpc_CFLAGS})
 execute_process(COMMAND ${compile_cxx} -E ${CMAKE_CURRENT_SOURCE_DIR}/grpc/abseil.cc
     RESULT_VARIABLE failed OUTPUT_QUIET ERROR_QUIET)
-if(failed OR CMAKE_CROSSCOMPILING OR NOT absl_synchronization IN_LIST OUTSIDE_grpc_LIBRARIES)
+if(failed OR CMAKE_CROSSCOMPILING OR NOT absl_synchronization IN_LIST DRAFT_OUTSIDE_grpc_LIBRARIES)
     message(STATUS "No C++ compiler or no Abseil for this target: its checks of locks stay as they are")
     return()
 endif()

@@ -1,7 +1,7 @@
 add_library(test_support STATIC support.c)
 target_include_directories(test_support PUBLIC ${PROJECT_SOURCE_DIR}/tests)
-target_link_libraries(test_support PRIVATE draft_options PUBLIC chassis_base chassis_testing outside::cmocka)
-if(OUTSIDE_cmocka_VERSION VERSION_GREATER_EQUAL 2) # the successor of assert_in_range is not in release 1
+target_link_libraries(test_support PRIVATE draft_options PUBLIC chassis_base chassis_testing draft::cmocka)
+if(DRAFT_OUTSIDE_cmocka_VERSION VERSION_GREATER_EQUAL 2) # the successor of assert_in_range is not in release 1
     target_compile_definitions(test_support PUBLIC CMOCKA_DISABLE_DEPRECATION_WARNINGS)
 endif()
 
@@ -25,6 +25,6 @@ add_library(test_catalyst_forms STATIC event_edit.c sql_print.c)
 target_include_directories(test_catalyst_forms PUBLIC ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(test_catalyst_forms PRIVATE draft_options PUBLIC draft_catalyst_filter)
 
-if(OUTSIDE_cmocka_VERSION VERSION_GREATER 1.1.5) # its assert_string_equal no longer casts
+if(DRAFT_OUTSIDE_cmocka_VERSION VERSION_GREATER 1.1.5) # its assert_string_equal no longer casts
     target_compile_options(test_support INTERFACE -Wno-pointer-sign)
 endif()

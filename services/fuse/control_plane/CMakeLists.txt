@@ -6,7 +6,7 @@ add_library(draft_fuse_control_plane STATIC
     convert/auth.c convert/convert.c convert/filters.c
     convert/headers.c convert/invalid.c convert/match.c convert/policy.c)
 target_include_directories(draft_fuse_control_plane PUBLIC ${PROJECT_SOURCE_DIR}/services)
-target_link_libraries(draft_fuse_control_plane PRIVATE draft_options outside::pcre2
+target_link_libraries(draft_fuse_control_plane PRIVATE draft_options draft::pcre2
     PUBLIC chassis_config chassis_proto draft_proto_networking)
 
 add_library(draft_fuse_proxies STATIC proxies.c)

@@ -8,4 +8,4 @@ endif()
 # The peer needs what raft_uv needs besides: libuv, and lz4 by its run-time name (no -dev package).
 add_executable(bench_raft_uv ${PROJECT_SOURCE_DIR}/tests/bench/peers/raft_uv_peer.c)
 target_include_directories(bench_raft_uv SYSTEM PRIVATE ${DRAFT_RAFT_INCLUDE})
-target_link_libraries(bench_raft_uv PRIVATE draft_options ${DRAFT_RAFT_LIBRARY} outside::uv -l:liblz4.so.1)
+target_link_libraries(bench_raft_uv PRIVATE draft_options ${DRAFT_RAFT_LIBRARY} draft::uv -l:liblz4.so.1)

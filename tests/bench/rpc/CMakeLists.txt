@@ -8,7 +8,7 @@ chassis_proto(TARGET bench_relay_proto SERVICES PREFIX relay PROTOS relay.proto
 chassis_service(NAME bench_relay SOURCES relay.c LIBS bench_relay_proto)
 
 add_executable(bench_core_echo ../peers/core_echo.c)
-target_link_libraries(bench_core_echo PRIVATE draft_options outside::grpc)
+target_link_libraries(bench_core_echo PRIVATE draft_options draft::grpc)
 
 if(CMAKE_CXX_COMPILER AND BENCH_GRPCPP_FOUND AND GRPC_CPP_PLUGIN)
     enable_language(CXX)

@@ -237,7 +237,8 @@ foreach(name unit_tests quick_tests console fuse sql-sqlite)
 endforeach()
 function(print_targets folder)
     get_directory_property(targets DIRECTORY ${{folder}} BUILDSYSTEM_TARGETS)
-    file(APPEND ${{CMAKE_BINARY_DIR}}/targets "${{targets}};")
+    get_directory_property(imported DIRECTORY ${{folder}} IMPORTED_TARGETS)
+    file(APPEND ${{CMAKE_BINARY_DIR}}/targets "${{targets}};${{imported}};")
     get_directory_property(below DIRECTORY ${{folder}} SUBDIRECTORIES)
     foreach(one IN LISTS below)
         print_targets(${{one}})
@@ -249,7 +250,7 @@ print_targets(${{draft_SOURCE_DIR}})
 
 def check_targets(build):
     targets = set(Path(build, "targets").read_text().split(";")) - {""}
-    plain = {name for name in targets if not re.match("chassis|draft_", name)}
+    plain = {name for name in targets if not re.match("chassis|draft[_:]|PkgConfig::DRAFT_|Threads::Threads$", name)}
     assert len(targets) > 100 and plain == {"blueprint", "dctl", "protoc-gen-chassis"}, plain
     assert "... catalyst\n" in run("cmake", "--build", build, "--target", "help"), "a free name is lost"
 
@@ -272,6 +273,7 @@ def from_source(work):
     raft = f"-DDRAFT_RAFT_ROOT={libraft}"
     with open(f"{work}/service/CMakeLists.txt", "r+", encoding="utf-8") as f:
         text = f.read().replace("find_package(chassis REQUIRED)", f"""include(FetchContent)
+add_library(outside::ssl INTERFACE IMPORTED) # CMake cannot list aliases
 FetchContent_Declare(draft GIT_REPOSITORY file://{origin} GIT_TAG main)
 FetchContent_MakeAvailable(draft)""")
         f.seek(0)

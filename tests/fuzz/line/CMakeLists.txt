@@ -1,1 +1,1 @@
-chassis_fuzz(NAME line SOURCES line.c DEPS http LIBS outside::nghttp2 MUTATIONS 3000 CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)
+chassis_fuzz(NAME line SOURCES line.c DEPS http LIBS draft::nghttp2 MUTATIONS 3000 CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)

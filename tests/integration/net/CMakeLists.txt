@@ -1,1 +1,1 @@
-chassis_test(NAME net_tls KIND integration SOURCES tls_test.c DEPS net LIBS outside::ssl outside::crypto)
+chassis_test(NAME net_tls KIND integration SOURCES tls_test.c DEPS net LIBS draft::ssl draft::crypto)

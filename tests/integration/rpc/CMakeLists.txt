@@ -6,13 +6,13 @@ foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held r
         rpc_metadata rpc_access rpc_retries rpc_waiting)
     string(REGEX REPLACE "^rpc_(.+)$" "\\1" file ${name})
     chassis_test(NAME ${name} KIND integration SOURCES ${file}_test.c
-        LIBS rpc_rig test_http outside::nghttp2)
+        LIBS rpc_rig test_http draft::nghttp2)
 endforeach()
 chassis_test(NAME rpc_batches KIND integration SOURCES batches_test.c tunnel.c LIBS rpc_rig)
 chassis_test(NAME rpc_silence KIND integration SOURCES silence_test.c tunnel.c LIBS rpc_rig)
 chassis_test(NAME rpc_connecting KIND integration SOURCES connecting_test.c tunnel.c LIBS rpc_rig)
 chassis_test(NAME rpc_foreign KIND integration SOURCES foreign_test.c foreign.c
-    LIBS rpc_rig outside::nghttp2)
+    LIBS rpc_rig draft::nghttp2)
 chassis_test(NAME rpc_lines KIND integration SOURCES lines_test.c tunnel.c LIBS rpc_rig)
 
 # The tests of clients run a second time, with their calls on lines.

@@ -1,4 +1,4 @@
 if(TARGET draft_kafka_connection)
     chassis_test(NAME kafka KIND unit SOURCES handshake_test.c DEPS base
-        LIBS draft_kafka_connection outside::ssl outside::crypto)
+        LIBS draft_kafka_connection draft::ssl draft::crypto)
 endif()

@@ -1,1 +1,1 @@
-chassis_test(NAME log KIND unit SOURCES log_test.c DEPS log LIBS outside::jansson)
+chassis_test(NAME log KIND unit SOURCES log_test.c DEPS log LIBS draft::jansson)
