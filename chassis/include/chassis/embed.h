@@ -23,6 +23,7 @@
  * chassis_log_set_sink(NULL). Metrics outlive the chassis.
  *
  * It calls malloc_trim now and then. It aborts when memory runs out, or when an assertion fails.
+ * A start needs 32 free file descriptors, and opens /dev/null on each of 0 to 2 that is closed.
  *
  * Its first client initialises the gRPC library, takes over that library's log, and turns off Abseil's
  * detection of deadlocks. The library's threads get the signal mask of the thread that makes this
