@@ -71,6 +71,7 @@ function(chassis_umbrella)
     list(FILTER contracts INCLUDE REGEX "^draft_proto_")
     list(APPEND contracts draft_proto_wkt)
     list(REMOVE_DUPLICATES contracts)
+    set_property(GLOBAL PROPERTY CHASSIS_CONTRACTS ${contracts})
     get_property(objects GLOBAL PROPERTY CHASSIS_OBJECTS) # those of custom commands
     set_source_files_properties(${objects} PROPERTIES GENERATED ON)
     foreach(target IN LISTS contracts)

@@ -37,7 +37,8 @@ unset(DRAFT_OUTSIDE_grpc_FOUND CACHE) # another version may have come since
 draft_outside_library(grpc grpc)
 unset(ENV{PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH})
 if(DRAFT_OUTSIDE_grpc_VERSION VERSION_LESS 29) # the version of its core
-    message(FATAL_ERROR "Draft needs gRPC 1.51 (core 29) or newer, and this one has core ${DRAFT_OUTSIDE_grpc_VERSION}.")
+    message(FATAL_ERROR "Draft needs gRPC 1.51 (core 29) or newer, and this one has core "
+        "${DRAFT_OUTSIDE_grpc_VERSION}.")
 endif()
 include(${CMAKE_CURRENT_LIST_DIR}/StaticGrpc.cmake)
 draft_outside_library(lmdb lmdb)

@@ -15,6 +15,14 @@ set_target_properties(chassis::test PROPERTIES
     INTERFACE_LINK_OPTIONS "${CHASSIS_TEST_OPTIONS}"
     INTERFACE_LINK_LIBRARIES chassis::chassis)
 
+file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/platform)
+add_library(chassis::platform STATIC IMPORTED GLOBAL)
+set_target_properties(chassis::platform PROPERTIES
+    IMPORTED_LOCATION ${PROJECT_BINARY_DIR}/libplatform.a
+    INTERFACE_INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR}/platform
+    INTERFACE_LINK_LIBRARIES chassis::chassis)
+add_dependencies(chassis::platform chassis_platform_archive)
+
 set(kit ${PROJECT_BINARY_DIR}/replicated)
 foreach(header IN LISTS CHASSIS_REPLICA_HEADERS)
     string(REGEX MATCH "^(([^=]*)/[^=]*)=(.*)" header "${header}")

@@ -59,10 +59,10 @@ configure_file(cmake/chassisConfig.cmake.in package/chassisConfig.cmake @ONLY)
 include(CMakePackageConfigHelpers)
 write_basic_package_version_file(chassisConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
 
-set_target_properties(chassis_archives PROPERTIES EXCLUDE_FROM_ALL FALSE)
+set_target_properties(chassis_archives chassis_platform_archive PROPERTIES EXCLUDE_FROM_ALL FALSE)
 install(FILES ${PROJECT_BINARY_DIR}/libchassis.a DESTINATION ${CMAKE_INSTALL_LIBDIR})
 install(FILES ${PROJECT_BINARY_DIR}/libraft.a ${PROJECT_BINARY_DIR}/libchassis_test.a
-    DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
+    ${PROJECT_BINARY_DIR}/libplatform.a DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
 install(DIRECTORY chassis/include/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/wkt.gen/google
     DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/chassis/wkt FILES_MATCHING PATTERN "*.pb-c.h")
@@ -71,15 +71,7 @@ foreach(header IN LISTS CHASSIS_REPLICA_HEADERS)
     string(REGEX MATCH "^([^=]*)/[^=]*=(.*)" header "${header}")
     install(FILES ${CMAKE_MATCH_2} DESTINATION ${kit}/${CMAKE_MATCH_1})
 endforeach()
-get_target_property(platform draft_contracts INTERFACE_LINK_LIBRARIES)
-list(TRANSFORM platform REPLACE ".+" "$<TARGET_OBJECTS:\\0>" OUTPUT_VARIABLE objects)
-add_library(platform_installed STATIC ${objects})
-set_target_properties(platform_installed PROPERTIES OUTPUT_NAME platform LINKER_LANGUAGE C)
-install(TARGETS platform_installed ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
-foreach(contract IN LISTS platform)
-    install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/${contract}.gen/
-        DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/chassis/platform FILES_MATCHING PATTERN "*.h")
-endforeach()
+install(DIRECTORY ${PROJECT_BINARY_DIR}/platform DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/chassis)
 file(REAL_PATH proto contracts) # in a package build it is a link
 install(DIRECTORY ${contracts}/ DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis/proto
     FILES_MATCHING PATTERN "*.proto")
@@ -98,7 +90,7 @@ if(NOT IS_ABSOLUTE "${CMAKE_INSTALL_LIBDIR}")
 else()
     add_custom_target(package_in_build)
 endif()
-add_dependencies(package_in_build chassis_archives platform_installed protoc-gen-chassis)
+add_dependencies(package_in_build chassis_archives chassis_platform_archive protoc-gen-chassis)
 
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME programs)
 install(FILES LICENSE NOTICE DESTINATION ${CMAKE_INSTALL_DOCDIR})

@@ -77,7 +77,9 @@ set(contracts key_value service_discovery cluster actors events networking routi
 list(TRANSFORM contracts PREPEND draft_proto_)
 add_library(draft_contracts INTERFACE)
 target_link_libraries(draft_contracts INTERFACE ${contracts})
-add_library(chassis::platform ALIAS draft_contracts)
+if(PROJECT_IS_TOP_LEVEL) # for the examples; another project gets that of Guest.cmake
+    add_library(chassis::platform ALIAS draft_contracts)
+endif()
 
 # Our subset of xDS v3: the messages, then each service under its own prefix (all of them have one
 # method per form of the protocol, and one prefix can be used once).

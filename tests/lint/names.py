@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """names.py NM BUILD: each global name in the archives that users link has a prefix of Draft's.
 
-The linker lets a program's own name replace that of an archive, without a word."""
+The linker lets a program's own name replace that of an archive, without a word.
+So the chassis also uses no message by its public name, except for the well-known types."""
 import re
 import subprocess
 import sys
@@ -9,13 +10,13 @@ import sys
 MESSAGES = r"(core|draft|google)__"
 # ASan reads its options from a function, and marks each variable. The kit wraps functions of libc.
 TOOLS = r"__asan_default_options$|__odr_asan[._]|__wrap_|__x86\.get_pc_thunk|DW\.ref\."
-CLIENTS = (r"(actors|certificates|cluster|core|draft|events|extensions|history|key_value|networking|queries"
-           r"|routing|service_discovery)_")
+WELL_KNOWN = (r"google__protobuf__(any|duration|empty|field_mask|struct|timestamp"
+              r"|(list_|null_|bool_|bytes_|double_|float_|u?int32_|u?int64_|string_)?value)__")
 ALLOWED = {
     "libchassis.a": rf"chassis_|{MESSAGES}|{TOOLS}",
     "libchassis_test.a": rf"chassis_|{TOOLS}",
     "libraft.a": rf"raft_|{TOOLS}",
-    "libplatform.a": rf"{CLIENTS}|{TOOLS}",
+    "libplatform.a": rf"chassis_|{MESSAGES}|{TOOLS}",
 }
 
 
@@ -25,6 +26,13 @@ def list_names(nm: str, archive: str) -> set[str]:
     return {words[2] for words in map(str.split, lines) if len(words) == 3}
 
 
+def list_public_uses(nm: str, archive: str) -> list[str]:
+    lines = subprocess.run([nm, "--undefined-only", "--print-file-name", archive], capture_output=True,
+                           text=True, check=True).stdout.splitlines()
+    names = {line.split()[-1] for line in lines if ".pb-c.c.o:" not in line}
+    return sorted(name for name in names if re.match(MESSAGES, name) and not re.match(WELL_KNOWN, name))
+
+
 def main(nm: str, build: str) -> int:
     failed = 0
     for archive, allowed in ALLOWED.items():
@@ -32,6 +40,10 @@ def main(nm: str, build: str) -> int:
         strangers = sorted(name for name in names if not re.match(allowed, name))
         print(f"{archive}: {len(names)} names, {len(strangers)} without a prefix", *strangers[:20])
         failed |= bool(strangers) or not names
+    for archive in "libchassis.a", "libchassis_test.a":
+        used = list_public_uses(nm, f"{build}/{archive}")
+        print(f"{archive}: uses {len(used)} names that a program may replace", *used[:20])
+        failed |= bool(used)
     return failed
 
 

@@ -232,6 +232,9 @@ def add_own_targets(folder):
     PROTOS examples/counter/v1/counter.proto PREFIX counter)
 add_executable(kit_test {HERE}/kit_test.c)
 target_link_libraries(kit_test chassis::test)
+chassis_proto(TARGET shelf SERVICES PREFIX key_value IMPORTS {HERE}/own_names PROTOS core/shelf.proto)
+add_executable(clients_test {HERE}/own_names/clients_test.c {HERE}/own_names/shelf.c)
+target_link_libraries(clients_test shelf chassis::platform chassis::test)
 foreach(name unit_tests quick_tests console fuse sql-sqlite)
     add_custom_target(${{name}})
 endforeach()
@@ -250,7 +253,8 @@ print_targets(${{draft_SOURCE_DIR}})
 
 def check_targets(build):
     targets = set(Path(build, "targets").read_text().split(";")) - {""}
-    plain = {name for name in targets if not re.match("chassis|draft[_:]|PkgConfig::DRAFT_|Threads::Threads$", name)}
+    prefixes = "chassis|draft[_:]|PkgConfig::DRAFT_|Threads::Threads$"
+    plain = {name for name in targets if not re.match(prefixes, name)}
     assert len(targets) > 100 and plain == {"blueprint", "dctl", "protoc-gen-chassis"}, plain
     assert "... catalyst\n" in run("cmake", "--build", build, "--target", "help"), "a free name is lost"
 
@@ -285,7 +289,8 @@ FetchContent_MakeAvailable(draft)""")
     call(f"{work}/fetched/hello", work, greet)
     call(f"{work}/fetched/counter", work, count)
     run(f"{work}/fetched/own")
-    assert run(f"{work}/fetched/kit_test", "--seeds", "2").endswith("1 passed, 0 failed")
+    for test in "kit_test", "clients_test":
+        assert run(f"{work}/fetched/{test}", "--seeds", "2").endswith("1 passed, 0 failed")
     check_targets(f"{work}/fetched")
     assert not glob.glob(f"{work}/fetched/_deps/draft-build/bin/blueprint"), "more was built than is used"
 
