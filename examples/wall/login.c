@@ -1,6 +1,8 @@
 /* docs/guide/api-keys.md explains this. */
 #include "login.h"
 
+#include <openssl/crypto.h>
+
 #include <chassis/forms.h>
 #include <chassis/web.h>
 
@@ -13,24 +15,16 @@ static int read_password(struct chassis *c, void *data, struct chassis_error *er
     return password.len != 0 ? 0 : chassis_error_set(err, CHASSIS_CONFIG, "the password is empty");
 }
 
-/* Unlike strcmp, its time does not show how much of a guess is right. */
-static bool is_password(struct chassis_view guess)
-{
-    size_t difference = guess.len ^ password.len;
-    for (size_t i = 0; i < guess.len; i++) {
-        difference |= guess.data[i] ^ password.data[i % password.len];
-    }
-    return difference == 0;
-}
-
 static int log_in(struct chassis_call *call, const struct chassis_form *form,
                   struct chassis_error *err)
 {
     const char *name = chassis_form_value(form, "name");
+    struct chassis_view guess = chassis_view_str(chassis_form_value(form, "password"));
     if (name == NULL || name[0] == '\0' || strlen(name) > 200) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "give a name of 1 to 200 bytes");
     }
-    if (!is_password(chassis_view_str(chassis_form_value(form, "password")))) {
+    /* Unlike strcmp, its time does not show how much of a guess is right. */
+    if (guess.len != password.len || CRYPTO_memcmp(guess.data, password.data, guess.len) != 0) {
         return chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "the password is wrong");
     }
     chassis_cookie_set_signed(call, key,
@@ -48,7 +42,6 @@ static int authenticate(struct chassis_call *call, struct chassis_json *claims, 
 static int get_name(struct chassis_call *call, const struct chassis_http_request *request,
                     struct chassis_error *err)
 {
-    chassis_call_set_header(call, "cache-control", chassis_view_str("no-store"));
     return chassis_http_text(call, chassis_call_claim(call, "sub"));
 }
 
@@ -65,7 +58,8 @@ void add_login(struct chassis *c)
     chassis_with_authenticator(c, authenticate, NULL);
     chassis_with_runner(c, &(struct chassis_runner){.prepare = read_password});
     chassis_with_form_route(c, &(struct chassis_form_route){"/login", .function = log_in});
-    chassis_with_http_route(c, &(struct chassis_http_route){"GET", "/login", .function = get_name});
+    chassis_with_http_route(
+        c, &(struct chassis_http_route){"GET", "/login", .function = get_name, .scope = ""});
     chassis_with_http_route(c,
                             &(struct chassis_http_route){"DELETE", "/login", .function = log_out});
 }

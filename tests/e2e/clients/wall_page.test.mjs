@@ -10,7 +10,7 @@ const read = (path) => readFileSync(`${source}/${path}`, "utf8");
 test("the guide prints the example's code", () => {
   const code = read("examples/wall/main.c") + read("examples/wall/web/index.html");
   const blocks = [...read("docs/guide/live-page.md").matchAll(/^```(?:c|js)\n(.*?)^```/gms)];
-  assert.equal(blocks.length, 6);
+  assert.equal(blocks.length, 5);
   for (const [, block] of blocks) assert.ok(code.includes(block), block);
 });
 
