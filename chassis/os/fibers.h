@@ -12,7 +12,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-enum { OS_FIBERS_MAX = 64 }; /* of one thread */
+/* Of one thread. With 32 bits, 64 stacks on each of a few threads would take most addresses. */
+enum { OS_FIBERS_MAX = sizeof(void *) > 4 ? 64 : 16 };
 
 struct os_fiber;
 
