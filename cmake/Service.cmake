@@ -5,7 +5,8 @@
 # n.openapi.json in the build folder describes the services of PROTOS.
 # SHORT_NAMES defines CHASSIS_SHORT_NAMES for SOURCES and TESTS: see <chassis/short_names.h>.
 # STRICT makes errors of wrong types and dangling pointers, and warns of an ignored status: see <chassis/strict.h>.
-# TESTS files… are tests with <chassis/test.h>. They become the program n_test.
+# TESTS files… are tests with <chassis/test.h>. They become the program n_test. With STRICT, a Debug build compiles
+# SOURCES again for it, so that the test kit sees each function return.
 # MIGRATIONS dir holds the migrations of its SQL databases.
 # FOLDERS dirs… are served by chassis_with_folder under these names, and `dctl release` packs them.
 # PLUGINS … are what it loads with dlopen, so that `dctl release` packs them (see Release.cmake).
@@ -59,10 +60,9 @@ function(_chassis_make_strict target contracts)
         endif()
     endforeach()
     target_compile_options(${target} PRIVATE $<$<COMPILE_LANGUAGE:CXX>:-Werror=return-type>)
-    # The variables of an inlined function would seem alive, so none that has some on the stack is inlined.
-    # clang cannot tell those, and inlines only what is marked so.
+    # The variables of an inlined function would seem alive. chassis::chassis has cheaper options against that,
+    # but not for every version of clang.
     target_compile_options(${target} PRIVATE
-        "$<$<COMPILE_LANG_AND_ID:C,GNU>:--param=large-stack-frame=0;--param=large-stack-frame-growth=0>"
         $<$<OR:$<COMPILE_LANG_AND_ID:C,Clang>,$<COMPILE_LANG_AND_ID:CXX,Clang>>:-finline-hint-functions>)
     # clang names a wrong enum in a literal only if neither macro comes from a system header.
     set(headers chassis/)
@@ -143,19 +143,48 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
     chassis_release_describe(${ARG_NAME} MIGRATIONS "${ARG_MIGRATIONS}" PLUGINS ${ARG_PLUGINS}
         FOLDERS ${folders})
     if(ARG_TESTS)
+        set_target_properties(${ARG_NAME} PROPERTIES CHASSIS_STRICT ${ARG_STRICT})
         chassis_service_tests(${ARG_NAME} ${ARG_TESTS})
     endif()
+endfunction()
+
+# Gives `target` the compiler's options of the service `name`.
+function(_chassis_compile_like target name)
+    foreach(property INCLUDE_DIRECTORIES COMPILE_DEFINITIONS COMPILE_OPTIONS LINK_OPTIONS)
+        set_property(TARGET ${target} APPEND PROPERTY ${property} $<TARGET_PROPERTY:${name},${property}>)
+    endforeach()
+    target_link_libraries(${target} PRIVATE $<TARGET_PROPERTY:${name},LINK_LIBRARIES>)
+    add_dependencies(${target} ${name})
+endfunction()
+
+# Names the target whose objects the tests of a service take. Those of a strict service tell the test kit of each
+# return. They are a second set, because gcc finds no dangling pointer in such code.
+function(_chassis_choose_tested_objects name ret_target)
+    set(${ret_target} ${name} PARENT_SCOPE)
+    get_target_property(strict ${name} CHASSIS_STRICT)
+    if(NOT strict OR NOT CMAKE_BUILD_TYPE STREQUAL "Debug" OR CHASSIS_SANITIZE OR CMAKE_C_FLAGS MATCHES "--coverage")
+        return()
+    endif()
+    set(tested ${name}_test_objects)
+    add_library(${tested} OBJECT $<TARGET_PROPERTY:${name},SOURCES>)
+    _chassis_compile_like(${tested} ${name})
+    set_target_properties(${tested} PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
+    if(CMAKE_C_COMPILER_ID STREQUAL "GNU")
+        target_compile_options(${tested} PRIVATE -w -finstrument-functions
+            -finstrument-functions-exclude-file-list=/include/c++/)
+    else()
+        target_compile_options(${tested} PRIVATE -w -finstrument-functions-after-inlining)
+    endif()
+    set(${ret_target} ${tested} PARENT_SCOPE)
 endfunction()
 
 # The program n_test: the objects of the service n with its tests, as a test of CTest.
 function(chassis_service_tests name)
     set(test ${name}_test)
-    add_executable(${test} ${ARGN} $<TARGET_OBJECTS:${name}>)
-    target_link_libraries(${test} PRIVATE chassis::test $<TARGET_PROPERTY:${name},LINK_LIBRARIES>)
-    foreach(property INCLUDE_DIRECTORIES COMPILE_DEFINITIONS COMPILE_OPTIONS LINK_OPTIONS)
-        set_property(TARGET ${test} APPEND PROPERTY ${property} $<TARGET_PROPERTY:${name},${property}>)
-    endforeach()
-    add_dependencies(${test} ${name})
+    _chassis_choose_tested_objects(${name} tested)
+    add_executable(${test} ${ARGN} $<TARGET_OBJECTS:${tested}>)
+    target_link_libraries(${test} PRIVATE chassis::test)
+    _chassis_compile_like(${test} ${name})
     if(NOT DRAFT_TREE)
         add_test(NAME ${test} COMMAND ${test})
     elseif(DRAFT_TESTS)

@@ -40,6 +40,7 @@ static void open_arena(struct scope *scope)
         scope->is_full = false;
         scope->origins = NULL;
         scope->rooms = NULL;
+        scope->literals = NULL;
     }
 }
 
@@ -51,6 +52,19 @@ struct chassis_arena *scope_get_arena(void)
     }
     open_arena(scope);
     return &scope->arena;
+}
+
+void scope_note_literal(void *message)
+{
+    enum { HALF = SCOPE_LITERALS / 2 };
+    struct scope *scope = scope_current;
+    if (scope->literals == NULL) {
+        scope->literals = chassis_arena_zalloc(&scope->arena, sizeof *scope->literals);
+    }
+    if (scope->literals != NULL) {
+        size_t n = scope->literals->n_made++;
+        scope->literals->items[n < HALF ? n : HALF + n % HALF] = message;
+    }
 }
 
 void scope_watch(unsigned what)

@@ -15,7 +15,7 @@
 #include "base/assert.h"
 #include "base/dead_stack.h"
 
-enum { SCOPE_BYTES_MAX = 1 << 20, SCOPE_ORIGIN_COPIES = 16 };
+enum { SCOPE_BYTES_MAX = 1 << 20, SCOPE_ORIGIN_COPIES = 16, SCOPE_LITERALS = 32 };
 
 /* Where values come from after the bound: a place in the code or on the stack. Each origin gets a few
  * more copies, so a long loop does not shorten the life of what other code makes. */
@@ -27,6 +27,13 @@ struct scope_origin {
     uint8_t *copies; /* used in turn; the newest SCOPE_ORIGIN_COPIES are alive */
     size_t n_copies;
     bool is_literal;
+};
+
+/* For the test kit: the first and the latest literals of a scope, half and half. */
+struct scope_literals {
+    size_t n_made;
+    unsigned n_searches;
+    void *items[SCOPE_LITERALS];
 };
 
 /* Why pointers need a search. */
@@ -43,9 +50,10 @@ struct scope {
     uint8_t watches;
     const char *cause;          /* of the last finding; set once it watches */
     struct chassis_arena arena; /* its limit is 0 until the first use */
-    bool is_full;               /* this and the next two are set at the first use of the arena */
+    bool is_full;               /* this and the next three are set at the first use of the arena */
     struct scope_origin *origins;
     struct scope_rooms *rooms; /* for blocks; theirs are those of the outer scope */
+    struct scope_literals *literals;
     _Alignas(max_align_t) uint8_t first[512];
 };
 
@@ -85,6 +93,9 @@ struct chassis_arena *scope_get_arena(void);
 struct scope_origin *scope_get_origin(const void *address, size_t len);
 /* The next copy of a variable. NULL beyond the second bound. */
 void *scope_take_copy(struct scope_origin *origin);
+
+/* Adds a literal that lies in the arena of the present scope to its `literals`. */
+void scope_note_literal(void *message);
 
 /* Without a scope it does nothing. */
 void scope_watch(unsigned what);

@@ -50,10 +50,12 @@ struct chassis_view chassis_event_attribute(const struct chassis_event *event, c
     return (struct chassis_view){0};
 }
 
-int chassis_publish_wait(struct chassis_broker *broker, const struct chassis_event *event,
-                         const struct chassis_publish_options *options, uint64_t timeout_ms,
-                         struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_publish_wait(struct chassis_broker *broker,
+                                          const struct chassis_event *event,
+                                          const struct chassis_publish_options *options,
+                                          uint64_t timeout_ms, struct chassis_error *err)
 {
+    CHASSIS_TRY(message_check_bytes(event->data, DEAD_STACK(), __func__, err));
     if (rpc_client_on_queue() || broker_is_on_loop(broker)) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "the call of chassis_publish_wait " RPC_CANNOT_BLOCK);

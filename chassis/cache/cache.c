@@ -398,10 +398,16 @@ static int check_command(const struct chassis_view *words, size_t n, struct chas
     return 0;
 }
 
-int chassis_cache_command(struct chassis_cache *cache, const struct chassis_view *words,
-                          size_t n_words, struct chassis_arena *arena,
-                          struct chassis_cache_reply *ret_reply, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_cache_command(struct chassis_cache *cache,
+                                           const struct chassis_view *words, size_t n_words,
+                                           struct chassis_arena *arena,
+                                           struct chassis_cache_reply *ret_reply,
+                                           struct chassis_error *err)
 {
+    for (size_t i = 0; i < n_words; i++) {
+        CHASSIS_TRY(message_check_pointer(&words[i], DEAD_STACK(), __func__, err));
+        CHASSIS_TRY(message_check_bytes(words[i], DEAD_STACK(), __func__, err));
+    }
     int rc = check_use(cache, 0, false, err);
     rc = rc == 0 ? check_command(words, n_words, err) : rc;
     if (rc != 0) {

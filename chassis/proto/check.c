@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/arena_checks.h"
 #include "base/utf8.h"
 #include "log/mistake.h"
 #include "proto/member.h"
@@ -20,6 +21,7 @@ struct flaw {
 static const char is_local[] =
     "points to a local variable of a function that has returned: copy it into the answer arena";
 static const char has_no_items[] = "has a count, but no items";
+static const char has_no_type[] = "was not set up with the __INIT of its type";
 static const char is_not_text[] = "is not valid UTF-8";
 const char message_dead_text[] = "\xff";
 void (*message_dead_hook)(const char *text);
@@ -118,6 +120,13 @@ static bool has_pointer(ProtobufCType type)
            type == PROTOBUF_C_TYPE_MESSAGE;
 }
 
+/* AddressSanitizer sees no read of this library or of protobuf-c, but it does see this call. */
+static __attribute__((cold, noinline)) void show_list_to_sanitizer(const void *items)
+{
+    const void *volatile end = memchr(items, 0, sizeof(uint32_t));
+    (void)end;
+}
+
 static inline __attribute__((always_inline)) bool check_field(const ProtobufCMessage *message,
                                                               const ProtobufCFieldDescriptor *field,
                                                               unsigned depth, struct flaw *flaw)
@@ -140,6 +149,9 @@ static inline __attribute__((always_inline)) bool check_field(const ProtobufCMes
         found(flaw, items == NULL ? has_no_items : is_local);
         return found_in(flaw, message, field, SIZE_MAX);
     }
+    if (n != 0 && arena_has_sanitizer()) {
+        show_list_to_sanitizer(items);
+    }
     size_t size = bytes ? sizeof(ProtobufCBinaryData) : sizeof(void *);
     for (size_t i = 0; points && i < n; i++) {
         if (!check_value(field->type, items + i * size, true, depth, flaw)) {
@@ -153,7 +165,7 @@ static bool check_message(const ProtobufCMessage *message, unsigned depth, struc
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
     if (type == NULL) {
-        return found(flaw, "was not set up with the __INIT of its type");
+        return found(flaw, has_no_type);
     }
     if (depth > DEPTH_MAX) {
         return found(flaw, "is nested without end");
@@ -185,8 +197,10 @@ static int check_whole(const ProtobufCMessage *message, struct flaw *flaw, int o
     int code = flaw->what == is_local      ? CHASSIS_INTERNAL
                : flaw->what == is_not_text ? CHASSIS_MALFORMED
                                            : other_code;
-    if (flaw->what == is_local || (flaw->what == has_no_items && dead_stack_get_cause() != NULL)) {
-        flaw->what = describe_death(); /* a copy has no items in the place of dead ones */
+    /* A copy has no items in the place of dead ones, and no type in that of a dead message. */
+    bool may_be_copy = flaw->what == has_no_items || flaw->what == has_no_type;
+    if (flaw->what == is_local || (may_be_copy && dead_stack_get_cause() != NULL)) {
+        flaw->what = describe_death();
     }
     return flaw->path[0] != '\0'
                ? chassis_error_set(err, code, "field '%s' %s", flaw->path, flaw->what)

@@ -38,6 +38,12 @@ static inline int message_check_bytes(struct chassis_view data, struct dead_stac
                ? message_refuse_dead_bytes(function, err)
                : 0;
 }
+/* The same for a text or an array, which is not read. It may be NULL. */
+static inline int message_check_pointer(const void *data, struct dead_stack dead,
+                                        const char *function, struct chassis_error *err)
+{
+    return message_check_bytes(chassis_view(data, data != NULL), dead, function, err);
+}
 /* For a field that is not sent: warns once if it has a value all the same. */
 void message_warn_if_dropped(const ProtobufCMessage *message,
                              const ProtobufCFieldDescriptor *field);

@@ -10,6 +10,7 @@
 
 #include "base/scope.h"
 #include "log/mistake.h"
+#include "proto/check.h"
 #include "proto/copy.h"
 #include "proto/member.h"
 
@@ -234,6 +235,8 @@ __attribute__((noinline)) void *chassis_literal_(ProtobufCMessage *message)
         copy = spare != NULL     ? chassis_arena_alloc(spare, len)
                : is_scope_full() ? alloc_in_turn(message, len, true)
                                  : NULL;
+    } else if (message_dead_hook != NULL) {
+        scope_note_literal(copy);
     }
     return copy != NULL ? memcpy(copy, message, len) : message;
 }
@@ -243,6 +246,9 @@ TAKES_DEAD_STACK void *chassis_outlive_deeply_(const ProtobufCMessage *message)
     struct chassis_arena *arena = scope_get_arena();
     void *copy = arena != NULL ? message_copy(message, DEAD_STACK(), arena) : NULL;
     if (copy != NULL) {
+        if (message_dead_hook != NULL) {
+            scope_note_literal(copy);
+        }
         return copy;
     }
     if (arena != NULL) {

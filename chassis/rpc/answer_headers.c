@@ -2,6 +2,7 @@
  * Content-Disposition, for example, a user's upload would run as a page of the site. */
 #include "base/view.h"
 #include "log/mistake.h"
+#include "proto/check.h"
 #include "rpc/server_impl.h"
 
 static const char no_room[] =
@@ -128,9 +129,15 @@ static void refuse_pair(struct chassis_call *call, const char *key, const char *
 }
 
 static void set_pair(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
-                     struct chassis_view value)
+                     struct chassis_view value, struct dead_stack dead)
 {
     if (call->is_context) { /* it has no answer */
+        return;
+    }
+    if (value.len != 0 && dead_stack_has(dead, value.data)) {
+        struct chassis_error err;
+        message_refuse_dead_bytes("an answer's header", &err);
+        refuse_pair(call, key, err.text);
         return;
     }
     key = rpc_lower_key(&call->arena, key);
@@ -157,12 +164,14 @@ static void set_pair(struct chassis_call *call, struct rpc_pairs *pairs, const c
     }
 }
 
-void chassis_call_set_header(struct chassis_call *call, const char *key, struct chassis_view value)
+TAKES_DEAD_STACK void chassis_call_set_header(struct chassis_call *call, const char *key,
+                                              struct chassis_view value)
 {
-    set_pair(call, &call->headers, key, value);
+    set_pair(call, &call->headers, key, value, DEAD_STACK());
 }
 
-void chassis_call_set_trailer(struct chassis_call *call, const char *key, struct chassis_view value)
+TAKES_DEAD_STACK void chassis_call_set_trailer(struct chassis_call *call, const char *key,
+                                               struct chassis_view value)
 {
-    set_pair(call, &call->trailers, key, value);
+    set_pair(call, &call->trailers, key, value, DEAD_STACK());
 }

@@ -385,9 +385,14 @@ TAKES_DEAD_STACK void chassis_call_add_detail(struct chassis_call *call, const v
     }
 }
 
-void chassis_call_add_detail_any(struct chassis_call *call, const char *type_url,
-                                 struct chassis_view value)
+TAKES_DEAD_STACK void chassis_call_add_detail_any(struct chassis_call *call, const char *type_url,
+                                                  struct chassis_view value)
 {
+    struct chassis_error why;
+    if (message_check_bytes(value, DEAD_STACK(), __func__, &why) != 0) {
+        rpc_call_refuse_answer(call, &why);
+        return;
+    }
     const char *url = chassis_arena_strdup(&call->arena, type_url);
     struct chassis_view kept = chassis_arena_copy(&call->arena, value);
     if (url != NULL && kept.len == value.len) {

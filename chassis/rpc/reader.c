@@ -182,6 +182,7 @@ static int open_stream(struct chassis_stream_reader *r, struct chassis_client *c
     CHASSIS_TRY(rpc_client_use(&client, r->method->path, err));
     CHASSIS_TRY(rpc_client_check_may_wait(client, r->method->path, err));
     CHASSIS_TRY(chassis_check_may_block(client->executor, "a stream's reader", err));
+    CHASSIS_TRY(rpc_request_check_headers(&options, dead, err));
     bool is_bound;
     const struct chassis_call *from =
         rpc_inherit_from(options.parent, options.detached, true, &is_bound);

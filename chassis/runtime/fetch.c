@@ -16,8 +16,10 @@
 #include "base/view.h"
 #include "fetch/fetch.h"
 #include "os/os.h"
+#include "proto/check.h"
 #include "rpc/blocking.h"
 #include "rpc/child.h"
+#include "rpc/client/client_call.h"
 #include "rpc/client/client_metrics.h"
 #include "rpc/client/retry.h"
 #include "rpc/span.h"
@@ -358,10 +360,21 @@ static void end_span(struct chassis_span *span, const struct exchange *x, int rc
     chassis_span_end(span, rc == 0 && x->request.status >= 500 ? CHASSIS_UNAVAILABLE : rc);
 }
 
-int chassis_fetch(struct chassis *c, const struct chassis_fetch *request,
-                  struct chassis_arena *arena, unsigned *ret_status, struct chassis_view *ret_body,
-                  struct chassis_error *err)
+static int check_live(const struct chassis_fetch *request, struct dead_stack dead,
+                      struct chassis_error *err)
 {
+    const struct chassis_call_options headers = {.metadata = request->headers,
+                                                 .n_metadata = request->n_headers};
+    CHASSIS_TRY(message_check_pointer(request->url, dead, "chassis_fetch's URL", err));
+    CHASSIS_TRY(message_check_bytes(request->body, dead, "chassis_fetch", err));
+    return rpc_request_check_headers(&headers, dead, err);
+}
+
+TAKES_DEAD_STACK int chassis_fetch(struct chassis *c, const struct chassis_fetch *request,
+                                   struct chassis_arena *arena, unsigned *ret_status,
+                                   struct chassis_view *ret_body, struct chassis_error *err)
+{
+    CHASSIS_TRY(check_live(request, DEAD_STACK(), err));
     const char *method = request->method != NULL ? request->method : "GET";
     if (request->url == NULL || !is_token(method)) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,

@@ -4,6 +4,7 @@
 #include "auth/auth.h"
 #include "broker/broker.h"
 #include "broker/data.h"
+#include "proto/check.h"
 #include "rpc/span.h"
 #include "sql/internal.h"
 
@@ -89,11 +90,13 @@ static int fail_transaction(struct chassis_sql *txn, const struct chassis_error 
     return chassis_error_set(err, why->code, "%s", why->text);
 }
 
-int chassis_sql_publish(struct chassis_sql *txn, const struct chassis_event *event,
-                        struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_sql_publish(struct chassis_sql *txn, const struct chassis_event *event,
+                                         struct chassis_error *err)
 {
     struct chassis_error why = {0};
-    if (check_transaction(txn, "chassis_sql_publish", &why) != 0 || store(txn, *event, &why) != 0) {
+    if (check_transaction(txn, "chassis_sql_publish", &why) != 0 ||
+        message_check_bytes(event->data, DEAD_STACK(), __func__, &why) != 0 ||
+        store(txn, *event, &why) != 0) {
         return fail_transaction(txn, &why, err);
     }
     return 0;

@@ -35,10 +35,11 @@
  * loop keeps only its last 16, and in C++ none. Use …_new or CHASSIS_APPEND for more.
  * In C++, one that is static or on the heap lives as long as its object.
  *
- * A message, a query or a body is refused if it points to a local variable of a function that has returned.
- * That cannot be seen if the function was inlined, or if the sender's own frame has taken the variable's
- * place. So chassis_service makes local variables outlast their blocks, and STRICT keeps functions that
- * may have some from being inlined. A coroutine's stack must not be a local array.
+ * A message, a query, a header or a body is refused if it points to a local variable of a function that has
+ * returned. A service cannot see that if a frame of the sender has taken the variable's place. With STRICT, the
+ * tests of a Debug build still see it in a handler's first 16 and latest 16 literals, and AddressSanitizer sees
+ * the rest. Nor can a service see it if the function was inlined. The target chassis::chassis prevents that in C,
+ * with gcc and from clang 16. STRICT does so with any clang. A coroutine's stack must not be a local array.
  *
  * A literal gives each field that is zero its default, so a string of proto3 is "". A required number of
  * proto2 stays as it is. An optional field that is not zero counts as set. Give an optional number

@@ -456,6 +456,21 @@ int rpc_request_check(const void *message, struct dead_stack dead, const char *p
     return chassis_error_wrap(err, "request of '%s'", path);
 }
 
+int rpc_request_check_headers(const struct chassis_call_options *options, struct dead_stack dead,
+                              struct chassis_error *err)
+{
+    static const char what[] = "a request's header";
+    for (size_t i = 0; options != NULL && i < options->n_metadata; i++) {
+        CHASSIS_TRY(message_check_pointer(&options->metadata[i], dead, what, err));
+        CHASSIS_TRY(message_check_pointer(options->metadata[i].value, dead, what, err));
+    }
+    for (size_t i = 0; options != NULL && i < options->n_headers; i++) {
+        CHASSIS_TRY(message_check_pointer(&options->headers[i], dead, what, err));
+        CHASSIS_TRY(message_check_bytes(options->headers[i].value, dead, what, err));
+    }
+    return 0;
+}
+
 struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rpc_request *r,
                                   const struct chassis_call_options *options, chassis_reply_cb done,
                                   void *data)
@@ -478,9 +493,15 @@ struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rp
     u->out.arena = &u->arena;
     u->out.path = chassis_arena_strdup(&u->arena, r->path);
     u->out.form = r->waiter != NULL ? RPC_BLOCKING : RPC_WITH_CALLBACK;
-    int rc = rpc_outgoing_begin(&u->out, options, &u->error);
-    if (rc == 0 && r->message != NULL) {
-        rc = rpc_request_check(r->message, r->dead, r->path, &u->error);
+    int rc = rpc_request_check_headers(options, r->dead, &u->error);
+    if (rc == 0) {
+        rc = rpc_outgoing_begin(&u->out, options, &u->error);
+    } else { /* a call that fails has begun too */
+        (void)rpc_outgoing_begin(&u->out, NULL, &(struct chassis_error){0});
+    }
+    if (rc == 0) {
+        rc = r->message != NULL ? rpc_request_check(r->message, r->dead, r->path, &u->error)
+                                : message_check_bytes(r->encoded, r->dead, "a request", &u->error);
     }
     u->request = rc == 0 ? rpc_payload_new(r->message, r->encoded) : NULL;
     u->repeatable = repeatable(u, r->method, options);

@@ -95,7 +95,7 @@ struct rpc_request {
     const void *message; /* or, if NULL, `encoded` */
     struct chassis_view encoded;
     struct rpc_wait_group *waiter; /* of the blocking form, whose `done` gets no decoded message */
-    struct dead_stack dead;        /* where `message` must not point */
+    struct dead_stack dead;        /* where no part of the request may point */
 };
 /* chassis_stream_send, for another public function. */
 int rpc_stream_send(struct chassis_client_stream *stream, const void *message,
@@ -103,6 +103,9 @@ int rpc_stream_send(struct chassis_client_stream *stream, const void *message,
 /* Whether the message can be encoded. `err` is not NULL. */
 int rpc_request_check(const void *message, struct dead_stack dead, const char *path,
                       struct chassis_error *err);
+/* Refuses headers that point into `dead`. `options` may be NULL. */
+int rpc_request_check_headers(const struct chassis_call_options *options, struct dead_stack dead,
+                              struct chassis_error *err);
 /* The result is valid only for the blocking form, until rpc_unary_collect. That form is not sent yet. */
 struct rpc_unary *rpc_unary_start(struct chassis_client *client, const struct rpc_request *request,
                                   const struct chassis_call_options *options, chassis_reply_cb done,

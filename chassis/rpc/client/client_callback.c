@@ -46,11 +46,11 @@ TAKES_DEAD_STACK void chassis_client_call(struct chassis_client *client,
     start_with_callback(client, &r, options, done, data);
 }
 
-void chassis_client_call_bytes(struct chassis_client *client, const char *path,
-                               struct chassis_view request,
-                               const struct chassis_call_options *options, chassis_reply_cb done,
-                               void *data)
+TAKES_DEAD_STACK void chassis_client_call_bytes(struct chassis_client *client, const char *path,
+                                                struct chassis_view request,
+                                                const struct chassis_call_options *options,
+                                                chassis_reply_cb done, void *data)
 {
-    const struct rpc_request r = {.path = path, .encoded = request};
+    const struct rpc_request r = {.path = path, .encoded = request, .dead = DEAD_STACK()};
     start_with_callback(client, &r, options, done, data);
 }

@@ -1,6 +1,7 @@
 /* Opens client streams: resolves the target and sends the headers. */
 #include "base/assert.h"
 #include "os/os.h"
+#include "rpc/client/client_call.h"
 #include "rpc/client/client_stream.h"
 
 static void stream_start(struct chassis_client_stream *s)
@@ -198,20 +199,25 @@ static int stream_open(struct chassis_client *client, struct rpc_endpoint *own,
     return rc;
 }
 
-int chassis_stream_open(struct chassis_client *client, const struct chassis_method *method,
-                        const struct chassis_call_options *options,
-                        const struct chassis_stream_handlers *handlers, void *data,
-                        struct chassis_client_stream **ret_stream, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_stream_open(struct chassis_client *client,
+                                         const struct chassis_method *method,
+                                         const struct chassis_call_options *options,
+                                         const struct chassis_stream_handlers *handlers, void *data,
+                                         struct chassis_client_stream **ret_stream,
+                                         struct chassis_error *err)
 {
+    CHASSIS_TRY(rpc_request_check_headers(options, DEAD_STACK(), err));
     return stream_open(client, NULL, method, method->path, options, handlers, data, ret_stream,
                        err);
 }
 
-int chassis_stream_open_path(struct chassis_client *client, const char *path,
-                             const struct chassis_call_options *options,
-                             const struct chassis_stream_handlers *handlers, void *data,
-                             struct chassis_client_stream **ret_stream, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_stream_open_path(struct chassis_client *client, const char *path,
+                                              const struct chassis_call_options *options,
+                                              const struct chassis_stream_handlers *handlers,
+                                              void *data, struct chassis_client_stream **ret_stream,
+                                              struct chassis_error *err)
 {
+    CHASSIS_TRY(rpc_request_check_headers(options, DEAD_STACK(), err));
     return stream_open(client, NULL, NULL, path, options, handlers, data, ret_stream, err);
 }
 

@@ -429,18 +429,24 @@ static int send_message(struct chassis_client_stream *s, const void *message,
     return 0;
 }
 
+/* Cancels the stream. `closed` tells why, also if the result is ignored. */
+static int refuse_message(struct chassis_client_stream *stream, const struct chassis_error *why)
+{
+    pthread_mutex_lock(&stream->lock);
+    if (stream->local_code == 0) {
+        stream->local_code = chassis_error_set(&stream->error, why->code, "%s", why->text);
+    }
+    pthread_mutex_unlock(&stream->lock);
+    rpc_client_op_cancel(&stream->op);
+    return CHASSIS_CANCELLED;
+}
+
 int rpc_stream_send(struct chassis_client_stream *stream, const void *message,
                     struct dead_stack dead)
 {
-    struct chassis_error err;
-    if (message != NULL && rpc_request_check(message, dead, stream->out.path, &err) != 0) {
-        pthread_mutex_lock(&stream->lock);
-        if (stream->local_code == 0) { /* `closed` tells, also if the result is ignored */
-            stream->local_code = chassis_error_set(&stream->error, err.code, "%s", err.text);
-        }
-        pthread_mutex_unlock(&stream->lock);
-        rpc_client_op_cancel(&stream->op);
-        return CHASSIS_CANCELLED;
+    struct chassis_error why;
+    if (message != NULL && rpc_request_check(message, dead, stream->out.path, &why) != 0) {
+        return refuse_message(stream, &why);
     }
     return send_message(stream, message, chassis_view(NULL, 0));
 }
@@ -450,8 +456,13 @@ TAKES_DEAD_STACK int chassis_stream_send(struct chassis_client_stream *stream, c
     return rpc_stream_send(stream, message, DEAD_STACK());
 }
 
-int chassis_stream_send_bytes(struct chassis_client_stream *stream, struct chassis_view encoded)
+TAKES_DEAD_STACK int chassis_stream_send_bytes(struct chassis_client_stream *stream,
+                                               struct chassis_view encoded)
 {
+    struct chassis_error why;
+    if (message_check_bytes(encoded, DEAD_STACK(), __func__, &why) != 0) {
+        return refuse_message(stream, &why);
+    }
     return send_message(stream, NULL, encoded);
 }
 

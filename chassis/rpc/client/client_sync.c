@@ -186,6 +186,7 @@ TAKES_DEAD_STACK void chassis_fanout_add(struct chassis_fanout *fanout,
     }
     if (rpc_client_use(&client, method->path, &why) != 0 || arena_use_default(&arena, &why) != 0 ||
         rpc_client_check_may_wait(client, method->path, &why) != 0 ||
+        rpc_request_check_headers(options, DEAD_STACK(), &why) != 0 ||
         (request != NULL && rpc_request_check(request, DEAD_STACK(), method->path, &why) != 0)) {
         refuse(fanout, &why, err);
         return;

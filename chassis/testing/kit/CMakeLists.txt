@@ -2,7 +2,7 @@
 set(wrappers libc.c main.c uv.c)
 add_library(chassis_test_kit STATIC EXCLUDE_FROM_ALL ${wrappers}
     blueprint.c calls.c catalyst.c client_transport.c events.c exchange.c fakes.c forms.c http.c match.c
-    mistakes.c postgres.c query.c requests.c service.c sqlite.c threads.c websockets.c
+    mistakes.c postgres.c query.c requests.c returns.c service.c sqlite.c threads.c websockets.c
     $<TARGET_OBJECTS:chassis_test_models>)
 if(PROJECT_IS_TOP_LEVEL)
     add_library(chassis::test ALIAS chassis_test_kit)

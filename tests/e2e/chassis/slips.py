@@ -38,6 +38,7 @@ RIGHT = {
 }
 AFTER_THE_BOUND = {"literal_after_long_list": EUROS, "branch_after_long_list": EUROS,
                    "literals_of_helper_in_long_list": {"sum": {"cents": "29999"}},
+                   "cxx_long_list": {"sum": {"cents": "29999"}},
                    "queries_in_branch_after_long_list": {"id": "Ann", "note": "Ann"}}
 # The answer, and what the log says.
 WARNED = {
@@ -53,9 +54,18 @@ BLOCK, BOUND = "' points into a CHASSIS_BLOCK_ARENA", "has ended: in a stream, a
 FAILED = {
     "block_in_list": f"'rows{BLOCK}", "block_in_request": f"'sum{BLOCK}", "block_in_result": f"'id{BLOCK}",
     "too_many_literals_in_answer": BOUND, "too_many_literals_in_request": BOUND, "too_many_queries": BOUND,
+    "cxx_too_many_literals_in_request": BOUND,
     "number_over_text": "'coupon' points to no memory", "text_over_message": "'amount' points to no memory",
     "local_encoded": f"'id{LOCAL}", "local_in_cache": "chassis_cache_set points to a local",
     "local_as_event_data": "chassis_publish points to a local",
+    "local_as_awaited_event": "chassis_publish_wait points to a local",
+    "local_in_outbox": "chassis_sql_publish points to a local",
+    "local_in_command": "chassis_cache_command points to a local",
+    "local_as_fetched_body": "chassis_fetch points to a local",
+    "local_as_answer_header": "an answer's header points to a local",
+    "local_as_request_header": "a request's header points to a local",
+    "local_as_request": "a request points to a local",
+    "local_in_stream": "chassis_stream_send_bytes points to a local",
     "local_uuid": f"'id{LOCAL}", "local_large_text": f"'id{LOCAL}", "local_bytes": f"'seal{LOCAL}",
     "local_numbers": f"'numbers{LOCAL}", "local_words": f"'words{LOCAL}", "cxx_short_string": f"'id{LOCAL}",
     "local_in_item": f"'rows[0].name{LOCAL}", "local_in_later_item": f"'rows[40].name{LOCAL}",
@@ -230,6 +240,7 @@ def a_test_names_the_rest(running):
             (checked, ["literal_in_branch", "query_in_branch", "cxx_literal_as_pointer", "cxx_static_query"],
              None),
             (plain, ["local_numbers", "local_in_item", "local_in_loader"], "points to a local variable"),
+            (checked, ["covered_numbers", "covered_query"], "stack-use-after-return"),
             (plain, [*kept, "absent_message", "append_on_another_thread"], "1 failed"),
             (checked, [*kept, "result_in_global", "literal_in_global", "copy_in_global", "list_in_global",
                        "freed_text", "cxx_long_string"], "heap-use-after-free")):
@@ -258,7 +269,12 @@ include_directories({SLIPS})
 chassis_proto(TARGET api SERVICES PREFIX till IMPORTS {SLIPS} PROTOS till.proto)
 chassis_service(NAME strict SOURCES wrong.c right.c SHORT_NAMES STRICT LIBS api)
 chassis_service(NAME inlined SOURCES {SLIPS}/inlined.c SHORT_NAMES STRICT LIBS api)
+add_executable(plain {SLIPS}/inlined.c)
+target_link_libraries(plain PRIVATE api chassis::chassis)
 target_compile_options(inlined PRIVATE -O2 -w)
+target_compile_options(plain PRIVATE -O2 -w -DCHASSIS_SHORT_NAMES)
+chassis_service(NAME covered SOURCES {SLIPS}/covered.c SHORT_NAMES STRICT LIBS api
+    TESTS {SLIPS}/covered_test.c)
 chassis_service(NAME old SOURCES old.c SHORT_NAMES LIBS api)""".replace("@project@", "strict"))
     for compiler in "gcc", "clang":
         must("cmake", "-G", "Ninja", "-B", compiler, f"-DCMAKE_C_COMPILER={compiler}",
@@ -271,6 +287,13 @@ chassis_service(NAME old SOURCES old.c SHORT_NAMES LIBS api)""".replace("@projec
         check(not re.search(r"(right|old)\.c:\d+:\d+: ", said), "nothing in right code, or an older project")
         said = must(source / compiler / "inlined")
         check(f"'numbers{LOCAL}" in said, f"{compiler} inlines no function with a local array: {said}")
+        said = run(["sh", "-c", f"{compiler}/covered_test --seeds 1 2>&1"], cwd=source).out
+        check(f"Row.name{LOCAL}" in said and f"Bill.numbers{LOCAL}" in said and "1 passed, 2 failed" in said,
+              f"{compiler}: a test names a variable that the sender's frame has replaced: {said}")
+    check(f"'numbers{LOCAL}" in must(source / "gcc/plain"), "chassis::chassis alone has gcc's options")
+    options = must("pkg-config", "--variable=gcc_cflags", "chassis").split()
+    given = json.loads((source / "gcc/compile_commands.json").read_text())[0]["command"].split()
+    check(options and set(options) <= set(given), f"and so has pkg-config: {options}")
 
 
 main(gcc_without_optimisation, gcc_with_optimisation, clang_without_optimisation, clang_with_optimisation,

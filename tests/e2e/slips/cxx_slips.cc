@@ -2,6 +2,7 @@
 #include "slips.h"
 
 #include <string>
+#include <vector>
 
 extern "C" {
 
@@ -24,6 +25,26 @@ SLIP(cxx_long_literal_changed)
     till_Row *row = till_Row(.name = std::string(400, 'x').data());
     row->count = 2;
     CHASSIS_APPEND(res, rows, row);
+    return 0;
+}
+
+SLIP(cxx_too_many_literals_in_request)
+{
+    std::vector<till_Row *> rows;
+    for (int i = 0; i < 30000; i++) {
+        rows.push_back(till_Row(.count = i));
+    }
+    MIRROR(till_Bill(.n_rows = rows.size(), .rows = rows.data()));
+}
+
+SLIP(cxx_long_list)
+{
+    till_Bill *bill = till_Bill(), *seen;
+    for (int i = 1; i <= 30000; i++) {
+        CHASSIS_APPEND(bill, rows, till_Row(.sum = till_Sum(.cents = i)));
+    }
+    CHASSIS_TRY(till_mirror_sync(till, bill, nullptr, nullptr, &seen, err));
+    res->sum = seen->rows[29998]->sum;
     return 0;
 }
 

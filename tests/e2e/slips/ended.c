@@ -3,7 +3,10 @@
 #include "slips.h"
 
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdio.h>
+
+#include <chassis/fetch.h>
 
 enum { BEYOND_THE_BOUND = 30000 };
 
@@ -145,6 +148,110 @@ SLIP(local_as_event_data)
     put_local_text(&text);
     const struct chassis_event event = {.data = chassis_view(text, 4)};
     return chassis_publish(NULL, &event, NULL, NULL, NULL, err);
+}
+
+SLIP(local_as_awaited_event)
+{
+    char *text;
+    put_local_text(&text);
+    const struct chassis_event event = {.data = chassis_view(text, 4)};
+    return chassis_publish_wait(NULL, &event, NULL, 0, err);
+}
+
+static int publish_local(struct chassis_sql *txn, void *data, struct chassis_error *err)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_sql_publish(txn, &(struct chassis_event){.data = chassis_view(text, 4)}, err);
+}
+
+SLIP(local_in_outbox)
+{
+    return chassis_sql_transaction(db, publish_local, NULL, err);
+}
+
+SLIP(local_in_command)
+{
+    char *text;
+    put_local_text(&text);
+    const struct chassis_view words[] = {chassis_view("GET", 3), chassis_view(text, 4)};
+    return chassis_cache_command(cache, words, 2, NULL, NULL, err);
+}
+
+SLIP(local_as_fetched_body)
+{
+    char *text;
+    put_local_text(&text);
+    const struct chassis_fetch request = {"POST", .body = chassis_view(text, 4)};
+    return chassis_fetch(NULL, &request, NULL, NULL, NULL, err);
+}
+
+SLIP(local_as_answer_header)
+{
+    char *text;
+    put_local_text(&text);
+    chassis_call_set_header(call, "note-bin", chassis_view(text, 4));
+    return 0;
+}
+
+SLIP(local_as_request_header)
+{
+    char *text;
+    put_local_text(&text);
+    const struct chassis_metadata note = {"note", text};
+    const struct chassis_call_options options = {.metadata = &note, .n_metadata = 1};
+    return till_mirror_sync(till, till_Bill(), &options, NULL, NULL, err);
+}
+
+struct outcome {
+    sem_t is_known;
+    struct chassis_error *err;
+};
+
+static void keep_outcome(const struct chassis_reply *reply, void *data)
+{
+    struct outcome *outcome = data;
+    chassis_error_set(outcome->err, reply->code, "%s", reply->text);
+    sem_post(&outcome->is_known);
+}
+
+static void keep_end(struct chassis_client_stream *stream, const struct chassis_reply *reply,
+                     void *data)
+{
+    keep_outcome(reply, data);
+}
+
+static void ignore_message(struct chassis_client_stream *stream, const void *message,
+                           struct chassis_view encoded, void *data)
+{
+}
+
+SLIP(local_as_request)
+{
+    char *text;
+    struct outcome outcome = {.err = err};
+    sem_init(&outcome.is_known, 0, 0);
+    put_local_text(&text);
+    chassis_client_call_bytes(till, "/till.v1.Till/Mirror", chassis_view(text, 4), NULL,
+                              keep_outcome, &outcome);
+    sem_wait(&outcome.is_known);
+    return err->code;
+}
+
+SLIP(local_in_stream)
+{
+    static const struct chassis_stream_handlers handlers = {ignore_message, .closed = keep_end};
+    char *text;
+    struct chassis_client_stream *stream;
+    struct outcome outcome = {.err = err};
+    sem_init(&outcome.is_known, 0, 0);
+    CHASSIS_TRY(
+        chassis_stream_open(till, &till_bills_method, NULL, &handlers, &outcome, &stream, err));
+    put_local_text(&text);
+    chassis_stream_send_bytes(stream, chassis_view(text, 4));
+    chassis_stream_half_close(stream);
+    sem_wait(&outcome.is_known);
+    return err->code;
 }
 
 /* ---- routes ---- */

@@ -1,4 +1,4 @@
-/* Literals on another stack, and queries that point into a dead one. A part of slips.c. */
+/* Literals on another stack, and what points into a dead one. A part of slips.c. */
 #include "slips.h"
 
 #include <ucontext.h>
@@ -52,4 +52,36 @@ SLIP(local_list_in_query)
     struct chassis_sql_query query;
     put_local_query(&query, 2);
     return chassis_sql_get_i64(db, query, &(int64_t){0}, err);
+}
+
+/* ---- only for AddressSanitizer: the sender's frame lies where the variable was ---- */
+
+__attribute__((noinline)) static void put_local_numbers(till_Bill *bill, int first)
+{
+    int64_t numbers[] = {first, first + 1};
+    bill->numbers = numbers;
+    bill->n_numbers = 2;
+}
+
+__attribute__((noinline)) static int send_from_large_frame(till_Bill *bill,
+                                                           const struct chassis_sql_query *query,
+                                                           struct chassis_error *err)
+{
+    char id[4096] = "an id";
+    bill->id = id;
+    return query != NULL ? chassis_sql_exec(db, *query, err)
+                         : till_mirror_sync(till, bill, NULL, NULL, NULL, err);
+}
+
+SLIP(covered_numbers)
+{
+    till_Bill bill = TILL__V1__BILL__INIT;
+    put_local_numbers(&bill, req->count);
+    return send_from_large_frame(&bill, NULL, err);
+}
+SLIP(covered_query)
+{
+    struct chassis_sql_query query;
+    put_local_query(&query, 1);
+    return send_from_large_frame(till_Bill(), &query, err);
 }

@@ -18,9 +18,17 @@ template <typename T> class chassis_literal_object_
     {
         chassis_arena_init(&arena_, first_, sizeof first_, 0);
         chassis_complete_(&fields.base);
-        void *copy = chassis_is_local_(this) ? chassis_outlive_deeply_(&fields.base) : nullptr;
-        message_ =
-            static_cast<T *>(copy != nullptr ? copy : (chassis_message_copy)(&fields, &arena_));
+        bool is_local = chassis_is_local_(this);
+        void *copy = is_local ? chassis_outlive_deeply_(&fields.base) : nullptr;
+        if (copy == nullptr) {
+            copy = (chassis_message_copy)(&fields, &arena_);
+            /* Past the bound, this lets the chassis tell the old literals of a loop. It would hide the
+             * end of parts that are on the heap. */
+            if (is_local && arena_.blocks == nullptr) {
+                copy = chassis_literal_(static_cast<ProtobufCMessage *>(copy));
+            }
+        }
+        message_ = static_cast<T *>(copy);
     }
     chassis_literal_object_(const chassis_literal_object_ &) = delete;
     ~chassis_literal_object_()
