@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "auth/audience.h"
 #include "auth/internal.h"
 #include "auth/jose.h"
 #include "base/base64.h"
@@ -14,6 +15,7 @@ struct parts {
     struct chassis_view signed_text; /* "header.payload", verbatim */
     uint8_t signature[CHASSIS_AUTH_SIGNATURE_LEN];
     struct chassis_auth_claims claims;
+    char audience[AUTH_AUDIENCE_SIZE]; /* "" = any */
 };
 
 static int bad(struct chassis_error *err, const char *what)
@@ -63,7 +65,9 @@ static int read_parts(const struct chassis_jwt *jwt, struct parts *parts, struct
         !text_of(&jwt->claims, "name", claims->name, sizeof claims->name) ||
         !number_of(&jwt->claims, "inc", &incarnation) ||
         !number_of(&jwt->claims, "iat", &claims->issued_s) ||
-        !number_of(&jwt->claims, "exp", &claims->expires_s)) {
+        !number_of(&jwt->claims, "exp", &claims->expires_s) ||
+        (jose_member(&jwt->claims, "aud").len != 0 &&
+         !text_of(&jwt->claims, "aud", parts->audience, sizeof parts->audience))) {
         return bad(err, "malformed claims");
     }
     if (jwt->signature.len != CHASSIS_AUTH_SIGNATURE_LEN) {
@@ -125,6 +129,20 @@ int chassis_auth_token_verify(const char *token,
     return 0;
 }
 
+int auth_check_audience(const char *token, const char *name, const char *address,
+                        struct chassis_error *err)
+{
+    struct parts parts;
+    int rc = take_apart(token, &parts, err);
+    const char *audience = parts.audience;
+    if (rc == 0 && audience[0] != '\0' && strcmp(audience, name) != 0 &&
+        strcmp(audience, address) != 0) {
+        rc = chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
+                               "token refused: it is only for calls to '%s'", audience);
+    }
+    return rc;
+}
+
 static int write_text(const char *text, struct chassis_buf *out)
 {
     if (!chassis_utf8_valid(chassis_view_str(text))) {
@@ -134,8 +152,8 @@ static int write_text(const char *text, struct chassis_buf *out)
     return 0;
 }
 
-static int write_json(const struct chassis_auth_claims *claims, struct chassis_buf *header,
-                      struct chassis_buf *payload)
+static int write_json(const struct chassis_auth_claims *claims, const char *audience,
+                      struct chassis_buf *header, struct chassis_buf *payload)
 {
     chassis_buf_append_str(header, "{\"alg\":\"EdDSA\",\"typ\":\"JWT\",\"kid\":");
     chassis_buf_append_str(payload, "{\"sub\":");
@@ -143,6 +161,10 @@ static int write_json(const struct chassis_auth_claims *claims, struct chassis_b
     rc = rc == 0 ? write_text(claims->process, payload) : rc;
     chassis_buf_append_str(payload, ",\"name\":");
     rc = rc == 0 ? write_text(claims->name, payload) : rc;
+    if (rc == 0 && audience[0] != '\0') {
+        chassis_buf_append_str(payload, ",\"aud\":");
+        rc = write_text(audience, payload);
+    }
     chassis_buf_append_str(header, "}");
     chassis_buf_printf(payload, ",\"inc\":%llu,\"iat\":%lld,\"exp\":%lld}",
                        (unsigned long long)claims->incarnation, (long long)claims->issued_s,
@@ -154,13 +176,20 @@ int chassis_auth_token_sign(const struct chassis_auth_key *key,
                             const struct chassis_auth_claims *claims,
                             char ret_token[CHASSIS_AUTH_TOKEN_MAX], struct chassis_error *err)
 {
+    return auth_sign_for_audience(key, claims, "", ret_token, err);
+}
+
+int auth_sign_for_audience(const struct chassis_auth_key *key,
+                           const struct chassis_auth_claims *claims, const char *audience,
+                           char ret_token[CHASSIS_AUTH_TOKEN_MAX], struct chassis_error *err)
+{
     if (claims->process[0] == '\0' || claims->name[0] == '\0' || claims->key_id[0] == '\0' ||
         claims->incarnation > INT64_MAX || claims->issued_s < 0 || claims->expires_s < 0) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "a token needs process, name, key id and times since the epoch");
     }
     struct chassis_buf header = {0}, payload = {0}, token = {0};
-    int rc = write_json(claims, &header, &payload);
+    int rc = write_json(claims, audience, &header, &payload);
     if (rc != 0) {
         rc = chassis_error_set(err, rc, "process, name or key id of a token is not UTF-8");
     } else {

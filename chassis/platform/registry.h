@@ -72,6 +72,9 @@ void chassis_registry_close(struct chassis_registry *registry, uint64_t wait_ms)
 
 /* Appends the token that identifies this process to other services, if there is one. */
 void chassis_registry_token(struct chassis_registry *registry, struct chassis_buf *out);
+/* The same, but never the token of `token_file`. */
+void chassis_registry_append_process_token(struct chassis_registry *registry,
+                                           struct chassis_buf *out);
 /* Verifies a token locally, with the node keys from Blueprint's last answer. Fails with
  * CHASSIS_UNAUTHENTICATED and the reason. An unknown key causes an early report. */
 int chassis_registry_verify_token(struct chassis_registry *registry, const char *token,

@@ -33,13 +33,18 @@ void registry_set_token(struct chassis_registry *r, const char *token)
     pthread_mutex_unlock(&r->mutex);
 }
 
-void chassis_registry_token(struct chassis_registry *r, struct chassis_buf *out)
+void chassis_registry_append_process_token(struct chassis_registry *r, struct chassis_buf *out)
 {
     pthread_mutex_lock(&r->mutex);
-    bool registered = r->token.len != 0;
     chassis_buf_append_view(out, chassis_buf_view(&r->token));
     pthread_mutex_unlock(&r->mutex);
-    if (!registered && r->options.token_file != NULL) {
+}
+
+void chassis_registry_token(struct chassis_registry *r, struct chassis_buf *out)
+{
+    size_t before = out->len;
+    chassis_registry_append_process_token(r, out);
+    if (out->len == before && r->options.token_file != NULL) {
         chassis_token_file_now(r->options.token_file, out);
     }
 }

@@ -5,7 +5,7 @@ chassis_module(NAME runtime LAYER 6
         notify.c origin.c plugins.c reachable.c ready.c record_watch.c records.c registered.c routes.c run.c
         schedules.c settings.c size_defaults.c stages.c streams.c streams_backup.c tracing.c
         platform_service.c secrets.c stop.c trust.c urls.c users.c validate.c web.c
-        clients.c embed.c local_routes.c owner.c paths.c socket_file.c targets.c
+        callee.c clients.c embed.c local_routes.c owner.c paths.c socket_file.c targets.c
         cluster/backup.c cluster/checks.c cluster/cluster.c cluster/founding.c cluster/join.c
         cluster/lost_member.c cluster/members.c cluster/service.c cluster/sizes.c cluster/succession.c cluster/status.c
         cluster/node.c cluster/watch.c

@@ -7,6 +7,7 @@
 #include "rpc/client/declared.h"
 #include "rpc/client/failover.h"
 #include "rpc/client/policies.h"
+#include "runtime/clients.h"
 #include "runtime/internal.h"
 #include "runtime/targets.h"
 
@@ -58,6 +59,18 @@ int chassis_runtime_client_new(struct chassis *c, const char *target,
                                struct chassis_client **ret_client, struct chassis_error *err)
 {
     return new_client(c, make_options(c, target, 0, executor), ret_client, err);
+}
+
+int runtime_new_client_with_token(struct chassis *c, const char *target,
+                                  struct chassis_executor *executor,
+                                  void (*token_now)(void *data, struct chassis_buf *out),
+                                  void *token_data, struct chassis_client **ret_client,
+                                  struct chassis_error *err)
+{
+    struct chassis_client_options options = make_options(c, target, 0, executor);
+    options.token_now = token_now;
+    options.token_data = token_data;
+    return new_client(c, options, ret_client, err);
 }
 
 int chassis_runtime_stream_client_new(struct chassis *c, const char *target,

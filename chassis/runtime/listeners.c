@@ -4,6 +4,7 @@
 
 #include <chassis/metrics.h>
 
+#include "auth/audience.h"
 #include "base/array.h"
 #include "base/host_port.h"
 #include <stdio.h>
@@ -61,6 +62,10 @@ static int verify_by_registry(void *data, const char *token, struct chassis_auth
                               struct chassis_error *err)
 {
     struct chassis *c = data;
+    /* Without the rules, anybody can register under any name and get a token for us. */
+    if (access_guard_mode(c->server) == ACCESS_ON) {
+        CHASSIS_TRY(auth_check_audience(token, c->settings.name, c->rpc_address, err));
+    }
     if (c->verify_token != NULL && access_guard_mode(c->server) != ACCESS_OFF) {
         return c->verify_token(c->verify_token_data, token, ret_claims, err);
     }

@@ -101,7 +101,7 @@ enum { ACCESS_TICK_MS = 500, ACCESS_REPORT_MAX = 64 };
 void access_guard_tick(struct chassis_server *server);
 /* From now on the denial of a call to this service has the caller's token, as a proof. */
 void access_guard_prove_denials(struct chassis_server *server);
-/* Whether this is the token of the caller `name`, which begins with "token:" or "service:". */
+/* Whether this is the token of the caller `name`, which begins with "token:". */
 bool access_guard_is_token_of(struct chassis_server *server, const char *token, const char *name);
 /* Appends new denials as a draft.access.v1.ReportDenialsRequest. Nothing if there are none. */
 void access_guard_take_denials(struct chassis_server *server, struct chassis_buf *out);

@@ -213,16 +213,8 @@ static bool is_named(const char *name, const char *kind, struct chassis_view res
 
 bool access_guard_is_token_of(struct chassis_server *server, const char *token, const char *name)
 {
-    const struct chassis_server_options *o = &server->options;
     struct rpc_guard *g = server->guard;
-    struct chassis_auth_claims claims = {0};
     uint8_t hash[ACCESS_HASH_LEN];
-    if (strncmp(token, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) != 0) {
-        struct chassis_error ignored = {0};
-        return token[0] != '\0' && o->verify_token != NULL &&
-               o->verify_token(o->verify_token_data, token, &claims, &ignored) == 0 &&
-               is_named(name, "service:", chassis_view_str(claims.name));
-    }
     chassis_auth_sha256(chassis_view_str(token), hash);
     pthread_mutex_lock(&g->lock);
     const struct access_token *known =

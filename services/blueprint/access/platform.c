@@ -148,8 +148,8 @@ static int each_process(const struct bp_sd_process *p, void *data)
     return 0;
 }
 
-/* A process sends its token to every service that it calls, and with it the roles of its `service:`
- * name. So that name gets a role only while some process has no certificate to take its place. */
+/* A service of an earlier release ignores the audience of a token, so its neighbour could call it under
+ * a `service:` name. That name gets a role only while some process has no certificate to take its place. */
 static void settle_service_names(struct survey *s, struct access_rules *remove)
 {
     for (size_t i = 0; i < s->uncertified.n_bindings; i++) {

@@ -4,6 +4,7 @@
 
 #include "../key_value/convert.h"
 #include "../machine.h"
+#include "../service_discovery/convert.h"
 #include "../service_discovery/model.h"
 #include "base/hex.h"
 #include "base/prng.h"
@@ -279,8 +280,8 @@ struct reporting {
     bool proved[ACCESS_REPORT_MAX]; /* the denial has the token of its caller */
 };
 
-/* Each service that a process has called has its token. But a process of the platform says whether it
- * has registered by a certificate, and then only such a right shows who calls. */
+/* A service may have the token of an earlier release's process. But a process of the platform says
+ * whether it has registered by a certificate, and then only such a right shows who calls. */
 static bool is_platform_caller(struct chassis_call *call, const struct bp_sd_process *p)
 {
     if (!bp_sd_is_of_platform(&p->details)) {
@@ -361,6 +362,18 @@ static int run_report(struct chassis_call *call, struct chassis_txn *txn, struct
     return r;
 }
 
+/* The token of a process is a proof whatever its audience, which is the reporter. */
+static bool has_token_of_caller(struct chassis_call *call, const AC(Denial) * d)
+{
+    static const char kind[] = "service:";
+    struct chassis_auth_claims claims;
+    if (strncmp(d->caller, kind, strlen(kind)) != 0) {
+        return access_guard_is_token_of(server_of(call), d->token, d->caller);
+    }
+    return bp_sd_token_check(bp_sd_of(call), d->token, &claims, &(struct chassis_error){0}) == 0 &&
+           strcmp(claims.name, d->caller + strlen(kind)) == 0;
+}
+
 /* Not of class service, which would ask for the right `call`. */
 static void rpc_report_denials(struct chassis_call *call, const AC(ReportDenialsRequest) * req)
 {
@@ -375,11 +388,31 @@ static void rpc_report_denials(struct chassis_call *call, const AC(ReportDenials
     } else {
         struct reporting *state = chassis_call_state(call);
         for (size_t i = 0; i < req->n_denials; i++) {
-            const AC(Denial) *d = req->denials[i];
-            state->proved[i] = access_guard_is_token_of(server_of(call), d->token, d->caller);
+            state->proved[i] = has_token_of_caller(call, req->denials[i]);
         }
         replica_read(call, false, run_report);
     }
+}
+
+/* It needs no right, since the new token can do less than the one that the caller has. */
+static void rpc_exchange_token(struct chassis_call *call, const AC(ExchangeTokenRequest) * req)
+{
+    const char *own = chassis_auth_bearer(chassis_call_metadata(call, "authorization"));
+    char token[CHASSIS_AUTH_TOKEN_MAX];
+    struct chassis_error err = {0};
+    int r = own != NULL
+                ? bp_sd_exchange_token(bp_sd_of(call), own, req->audience, token, &err)
+                : chassis_error_set(&err, CHASSIS_UNAUTHENTICATED,
+                                    "send the token of a registered process as a bearer token");
+    if (r != 0) {
+        /* CHASSIS_NOT_FOUND is about the key that has signed the token. */
+        err.code = r == CHASSIS_NOT_FOUND ? CHASSIS_UNAUTHENTICATED : r;
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    AC(ExchangeTokenResponse) res = AC_INIT(EXCHANGE_TOKEN_RESPONSE);
+    res.token = token;
+    access_service_exchange_token_reply(call, &res);
 }
 
 static const struct access_service_handlers handlers = {
@@ -392,10 +425,12 @@ static const struct access_service_handlers handlers = {
     .list_denials = bp_access_rpc_list_denials,
     .clear_denials = rpc_clear_denials,
     .report_denials = rpc_report_denials,
+    .exchange_token = rpc_exchange_token,
 };
 
 static const struct chassis_method_options options[] = {
     {.method = "GetMode", .is_public = true, .rare = true},
+    {.method = "ExchangeToken", .is_public = true, .rare = true},
     {.method = "ReportDenials",
      .is_public = true,
      .rare = true,

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "../key_value/controller.h"
+#include "auth/audience.h"
 #include "base/assert.h"
 #include "base/utf8.h"
 #include "consensus/clocks.h"
@@ -179,11 +180,40 @@ int bp_sd_token_check(struct bp_sd *sd, const char *token, struct chassis_auth_c
     return chassis_auth_token_verify(token, lookup.public_key, now_s(sd), ret_claims, err);
 }
 
+/* A token with an audience has been given to another service, so it does not speak for its process. */
+static int check_own_token(struct bp_sd *sd, const char *token,
+                           struct chassis_auth_claims *ret_claims, struct chassis_error *err)
+{
+    int r = bp_sd_token_check(sd, token, ret_claims, err);
+    return r == 0 ? auth_check_audience(token, "", "", err) : r;
+}
+
+int bp_sd_exchange_token(struct bp_sd *sd, const char *token, const char *audience,
+                         char ret_token[CHASSIS_AUTH_TOKEN_MAX], struct chassis_error *err)
+{
+    struct chassis_auth_claims claims = {0};
+    int r = check_own_token(sd, token, &claims, err);
+    if (r != 0) {
+        return r;
+    }
+    if (audience[0] == '\0' || strlen(audience) >= AUTH_AUDIENCE_SIZE) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "an audience has 1 to %d bytes",
+                                 AUTH_AUDIENCE_SIZE - 1);
+    }
+    /* The copy would outlive the rotation. */
+    if (bp_key_ids_is_former(&sd->key_ids, chassis_view_str(claims.key_id))) {
+        return chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
+                                 "the token's key is being replaced: a report gets a new token");
+    }
+    bp_key_ids_signing(&sd->key_ids, claims.key_id);
+    return auth_sign_for_audience(sd->options.key, &claims, audience, ret_token, err);
+}
+
 int bp_sd_authenticate(struct bp_sd *sd, const char *token, struct chassis_view pid,
                        struct chassis_auth_claims *ret_claims, struct chassis_error *err)
 {
     struct chassis_auth_claims claims;
-    int r = bp_sd_token_check(sd, token, &claims, err);
+    int r = check_own_token(sd, token, &claims, err);
     if (r == 0 && !chassis_view_eq(chassis_view_str(claims.process), pid)) {
         r = chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
                               "the token is another process's than '%.*s'", CHASSIS_VIEW_ARG(pid));

@@ -103,9 +103,12 @@ int bp_sd_token_make(struct bp_sd *sd, struct chassis_view pid, struct chassis_v
  * reason. CHASSIS_NOT_FOUND: this node does not have the key (yet). */
 int bp_sd_token_check(struct bp_sd *sd, const char *token, struct chassis_auth_claims *ret_claims,
                       struct chassis_error *err);
-/* The same, and the token must be that of process `pid`. */
+/* The same, and the token must be that of process `pid`, without an audience. */
 int bp_sd_authenticate(struct bp_sd *sd, const char *token, struct chassis_view pid,
                        struct chassis_auth_claims *ret_claims, struct chassis_error *err);
+/* Makes a copy of a process's token that is for `audience` alone. */
+int bp_sd_exchange_token(struct bp_sd *sd, const char *token, const char *audience,
+                         char ret_token[CHASSIS_AUTH_TOKEN_MAX], struct chassis_error *err);
 /* True if less than half of the token's lifetime is left, or its key is being replaced. */
 bool bp_sd_token_aging(struct bp_sd *sd, const struct chassis_auth_claims *claims);
 

@@ -10,6 +10,7 @@
 #include "draco/identity/identity.h"
 #include "fetch/fetch.h"
 #include "rpc/access/guard.h"
+#include "runtime/callee.h"
 #include "runtime/runtime.h"
 
 enum { SERVICES_MAX = 256, TARGET_SIZE = 160, JSON_BYTES_MAX = 256 * 1024, JSON_DEPTH_IN_JOB = 4 };
@@ -30,7 +31,7 @@ CONFIG_KEYS(options, KEYS);
 
 struct draco_service_client {
     char target[TARGET_SIZE];
-    struct chassis_client *client;
+    struct callee *callee;
     size_t n_calls;
     uint64_t used_ns;
     bool warned;
@@ -80,7 +81,7 @@ void draco_services_init(struct chassis *c)
 void draco_services_close(void)
 {
     for (size_t i = 0; i < SERVICES_MAX; i++) {
-        chassis_client_free(services[i].client);
+        callee_free(services[i].callee);
     }
 }
 
@@ -101,12 +102,13 @@ static struct draco_service_client *find(const char *name, struct chassis_error 
                           "%d other services are being called, which is the limit", SERVICES_MAX);
         return NULL;
     }
-    struct chassis_client *client;
-    if (chassis_runtime_client_new(chassis, target, chassis_loop(chassis), &client, err) != 0) {
+    struct callee *callee;
+    if (callee_new(chassis, target, target + strlen(SCHEME), chassis_loop(chassis), &callee, err) !=
+        0) {
         return NULL;
     }
-    chassis_client_free(idle->client);
-    *idle = (struct draco_service_client){.client = client};
+    callee_free(idle->callee);
+    *idle = (struct draco_service_client){.callee = callee};
     memcpy(idle->target, target, sizeof target);
     return idle;
 }
@@ -222,11 +224,9 @@ void draco_services_call(struct draco_service_call *call, const struct chassis_m
         call->done(call, &(struct chassis_reply){.code = err.code, .text = err.text}, absent);
         return;
     }
-    chassis_client_call(call->service->client, method, request,
-                        &(struct chassis_call_options){.timeout_ms = call->timeout_ms != 0
-                                                                         ? call->timeout_ms
-                                                                         : options.timeout_ms},
-                        on_reply, call);
+    const struct chassis_call_options how = {
+        .timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : options.timeout_ms};
+    callee_call(call->service->callee, method, request, &how, on_reply, call);
 }
 
 static void *copy_of(struct chassis_arena *arena, const void *from, size_t size)

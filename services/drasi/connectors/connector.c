@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "os/os.h"
 #include "replica/replica.h"
+#include "runtime/callee.h"
 #include "runtime/runtime.h"
 #include "os/future.h"
 
@@ -160,9 +161,22 @@ int drs_remote_open(struct drs_remote *remote, struct drs_connector *c, const ch
         c->options->chassis, target, remote->executor, &remote->client, err);
 }
 
+int drs_remote_open_callee(struct drs_remote *remote, struct drs_connector *c, const char *target,
+                           const char *audience, struct chassis_error *err)
+{
+    *remote = (struct drs_remote){.connector = c};
+    int rc = callee_new(c->options->chassis, target, audience, NULL, &remote->callee, err);
+    remote->client = rc == 0 ? callee_get_client(remote->callee) : NULL;
+    return rc;
+}
+
 void drs_remote_close(struct drs_remote *remote)
 {
-    chassis_client_free(remote->client);
+    if (remote->callee != NULL) {
+        callee_free(remote->callee);
+    } else {
+        chassis_client_free(remote->client);
+    }
     if (remote->executor != NULL) {
         chassis_os_thread_stop(remote->executor);
     }
@@ -186,7 +200,11 @@ int drs_remote_call(struct drs_remote *remote, const struct chassis_method *meth
     struct chassis_call_options options = {.timeout_ms = remote->timeout_ms,
                                            .metadata = &remote->metadata,
                                            .n_metadata = remote->metadata.key != NULL};
-    chassis_client_call(remote->client, method, request, &options, on_reply, r);
+    if (remote->callee != NULL) {
+        callee_call(remote->callee, method, request, &options, on_reply, r);
+    } else {
+        chassis_client_call(remote->client, method, request, &options, on_reply, r);
+    }
     int rc =
         chassis_future_wait_unless(future, &remote->connector->stopping, STOPPED, &response, err);
     chassis_arena_fini(&remote->arena);

@@ -121,6 +121,7 @@ int drs_connector_propose(struct drs_connector *c, const struct record_layout *l
 struct drs_remote {
     struct drs_connector *connector;
     struct chassis_client *client;
+    struct callee *callee;             /* if there is one, it owns the client */
     struct chassis_executor *executor; /* of the client's callbacks, which may block */
     struct chassis_arena arena;        /* of the last response */
     uint64_t timeout_ms;               /* of a call; 0 = 10,000 */
@@ -128,9 +129,12 @@ struct drs_remote {
     atomic_bool ended;
     struct chassis_error error; /* why it has ended */
 };
-/* With `streams` it has an executor, and the server must be one of the chassis. */
+/* For Blueprint and Catalyst, which get the token of this process. With `streams` it has an executor. */
 int drs_remote_open(struct drs_remote *remote, struct drs_connector *c, const char *target,
                     bool streams, struct chassis_error *err);
+/* For a target that a user has chosen. It gets a token for `audience` alone. */
+int drs_remote_open_callee(struct drs_remote *remote, struct drs_connector *c, const char *target,
+                           const char *audience, struct chassis_error *err);
 void drs_remote_close(struct drs_remote *remote);
 /* The response lives until the next call. `ret_response` may be NULL. */
 int drs_remote_call(struct drs_remote *remote, const struct chassis_method *method,

@@ -76,7 +76,8 @@ PUBLIC = re.compile(r"grpc\.(health|reflection)\..*|draft\.cluster\.v1\.ClusterS
                     r"|draft\.extensions\.v1\.ExecutionService/Report"
                     r"|drasi\.v1\.SourceService/(HealthCheck|RequestBootstrap)")
 # And every registered process these.
-OF_PROCESSES = re.compile(rf"draft\.access\.v1\.AccessService/ReportDenials|{ROUTING}/AwaitWithdrawn"
+OF_PROCESSES = re.compile(rf"draft\.access\.v1\.AccessService/(ReportDenials|ExchangeToken)"
+                          rf"|{ROUTING}/AwaitWithdrawn"
                           r"|(draft\.(extensions|queries)|drasi)\..*")
 # They answer without what the caller may not see. All of that is named "hidden".
 FILTERED = {f"{SD}/Query": {}, f"{HISTORY}/Changes": b"", f"{HISTORY}/Kinds": b"", f"{STREAMS}/List": {},

@@ -3,19 +3,25 @@
 as every lesser caller: in the answers of all methods and HTTP routes, in the admin pages and in the logs.
 
 The methods come from reflection. rights.txt has what each caller gets from each of them. After an
-intended change, run this test with DRAFT_WRITE_RIGHTS=1, and review the difference."""
+intended change, run this test with DRAFT_WRITE_RIGHTS=1, and review the difference.
+
+Without certificates the platform's rights belong to tokens, so a second test tries those that it sends."""
 import base64
 import json
 import os
 import re
 import time
 from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
 from certified import (CertifiedPlatform, Deployed, admin_page, insertion, push_source, query_of,
                        reaction_to)
-from e2e import Client, Failed, check, main, note, processes, wait_for
+from draco import Hub
+from e2e import Client, Failed, check, client, grpc, main, note, processes, wait_for
+from guarded import OUTSIDE, SD, Caller, Platform
+from registered import Registered
 from sweep import (ANSWERS, REFUSED, Connection, Contracts, as_json, call_by_grpc, outcome_of, requests_of)
 from web_console import Browser
 
@@ -38,7 +44,7 @@ EXPECTED = {("viewer", "a record"), ("viewer", "an event"), ("console", "a query
 KINDS = ["Source", "ContinuousQuery", "Reaction",
          "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
          "type.googleapis.com/envoy.config.route.v3.RouteConfiguration"]
-NAMING_FIELDS = ("name", "stream", "group", "key", "query", "source", "extension", "host", "id")
+NAMING_FIELDS = ("name", "stream", "group", "key", "query", "source", "extension", "host", "id", "audience")
 EVENT = {"id": "1", "source": "/s", "specVersion": "1.0", "type": "t"}
 # What some methods demand of a request before they look at the caller's rights.
 SAMPLES = {
@@ -201,9 +207,13 @@ def collect_credentials(p, orders, secrets):
     operator.own("Overview")
     wait_for("the calls of Drasi and the console", lambda: all(
         any(part in method for method, _ in orders.calls) for part in ("draft.queries", "Reflection")), 60)
+    return find_credentials(orders.calls)
+
+
+def find_credentials(calls):
     harmless = re.compile("user-agent|traceparent|tracestate|draft-request-id|grpc-.*")
     return {tuple(header for header in headers if not harmless.fullmatch(header[0]))
-            for _, headers in list(orders.calls)} - {()}
+            for _, headers in list(calls)} - {()}
 
 
 # --- the search -----------------------------------------------------------------------------------
@@ -266,8 +276,8 @@ class Search:
         return places
 
     def remove(self):
-        for client in self.clients:
-            client.close()
+        for opened in self.clients:
+            opened.close()
 
 
 def read_table():
@@ -360,4 +370,136 @@ def no_lesser_caller_finds_a_planted_secret(running):
     check(not changes, f"every caller gets what {TABLE.name} says")
 
 
-main(no_lesser_caller_finds_a_planted_secret)
+# --- without certificates -------------------------------------------------------------------------
+
+class Recorder:
+    """A service without TLS. It keeps the headers of all calls, and answers those that have a token."""
+
+    def __init__(self):
+        self.calls, self.server = [], grpc.server(ThreadPoolExecutor(2), [self])
+        self.address = f"127.0.0.1:{self.server.add_insecure_port('127.0.0.1:0')}"
+        self.server.start()
+
+    def service(self, details):
+        self.calls.append((details.method, tuple(map(tuple, details.invocation_metadata))))
+        has_token = "authorization" in dict(details.invocation_metadata)
+        return grpc.unary_unary_rpc_method_handler(
+            lambda _, context: b"" if has_token else context.abort(grpc.StatusCode.UNAUTHENTICATED, "no"))
+
+    def remove(self):
+        self.server.stop(0)
+
+
+def read_claims(token):
+    return json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
+
+
+def collect_tokens(p, orders):
+    """Makes Drasi and Draco call the service in each way. Returns the tokens that it has got."""
+    path = Path(p.running.directory("drasi"), "resources.yaml")
+    path.write_text("\n---\n".join(map(json.dumps, (
+        push_source("s"), query_of("q", "s"), reaction_to("q", "by-name", "Grpc", service="orders"),
+        reaction_to("q", "by-address", "Grpc", address=orders.address, protocol="drasi.v1"),
+        reaction_to("q", "to-draco", "Draco", address=orders.address, extension="e")))), encoding="utf-8")
+    p.dctl("queries", "apply", "-f", str(path))
+    Browser(p.drasi.ports["http"]).post("/sources/s/events", insertion("1"))
+    hub = Hub(p.draco)
+    hub.create(hub.publish("adapted", {"executionModel": "orders/v1"}))
+    wait_for("the calls of Drasi and Draco", lambda: all(
+        any(part in method and "authorization" in dict(headers) for method, headers in orders.calls)
+        for part in ("draft.queries", "drasi.v1", "ExtensionService", "AdapterService")), 60)
+    return {dict(headers)["authorization"][7:] for headers in find_credentials(orders.calls)
+            if "authorization" in dict(headers)}
+
+
+def find_gains(running, service, tokens):
+    """The methods that refuse a stranger, and not the holder of one of these tokens."""
+    local, gains = running.add(Caller()), []
+    local.headers.clear()
+    contracts = Contracts(local, service)
+    channel = local.clients[service.address].channel
+
+    def is_refused(path, method, request, *headers):
+        attempt = call_by_grpc(channel, (OUTSIDE, *headers), path, method, request)
+        end = time.monotonic() + (0.2 if method.server_streaming and not headers else 60)
+        while attempt.outcome != ANSWERS and time.monotonic() < end and not attempt.ended.wait(0.01):
+            pass
+        attempt.cancel()
+        return outcome_of([attempt]) == REFUSED
+    for path, method in contracts.methods:
+        request = requests_of(contracts.request_type(method), [dict.fromkeys(NAMING_FIELDS, "planted")],
+                              KINDS, SAMPLES.get(path.split(".")[-1], {}))[:2][-1]
+        if is_refused(path, method, request) and not all(
+                is_refused(path, method, request, ("authorization", f"Bearer {token}")) for token in tokens):
+            gains.append(f"{service.name} {path}")
+    return gains
+
+
+def a_service_accepts_the_tokens_that_are_for_it(p, token, spool):
+    hub = Hub(p.draco)
+    execution = hub.create(hub.publish("spooled", {"executionModel": "spool/v1", "attempts": 1}))
+    wait_for("Draco's call", lambda: hub.get(execution).get("statusMessage", "").endswith(".json"), 60)
+    own = p.running.add(Caller(token))
+
+    def exchange(audience):
+        return own.http(p.blueprint, "/draft.access.v1.AccessService/ExchangeToken",
+                        json.dumps({"audience": audience}).encode(),
+                        headers={"content-type": "application/json"})
+
+    def stop_with(audience):
+        return p.running.add(Caller(json.loads(exchange(audience)[2])["token"])).call(
+            spool, "draft.extensions.v1.ExecutionAdapterService/Stop")
+    check([exchange(text)[0] for text in ("", "a" * 255, "a" * 256)] == [400, 200, 400],
+          "an audience has 1 to 255 bytes")
+    answers = [stop_with(audience) for audience in ("spool", spool.address, "spoo")]
+    check(all("'service:orders' has no right 'call'" in text for _, text in answers[:2]) and
+          "only for calls to 'spoo'" in answers[2][1], f"a name or an address is the audience: {answers}")
+    wait_for("a denial that such a token proves", lambda: any(
+        d["caller"] == "service:orders" for d in p.ask("ListDenials").get("denials", [])), 60)
+
+
+def a_service_cannot_use_the_tokens_that_the_platform_sends_to_it(running):
+    p = Platform(running, "catalyst", "fuse", "draco", "drasi", flags=["--blueprint.registry.ttl=10m"],
+                 of={"fuse": [f"--fuse.listener.port={processes.free_port()}"]})
+    p.access("role", "grant", "spool", "register", "services", "spool")
+    p.access("bind", "spool", "anyone")
+    p.enable()
+    spool = running.service("spool", [f"--service.entrypoint=http://{p.blueprint.address}",
+                                      "--service.network.operator_loopback=never"])
+    wait_for("the neighbour", lambda: spool.metric("chassis_access_rules_revision") and
+             spool.metric("chassis_registry_registered"), 60)
+    with client(p.blueprint.address) as registry:
+        orders = running.add(Recorder())
+        registered = Registered(registry, "orders", orders.address)
+        tokens = collect_tokens(p, orders)
+        check({read_claims(token)["name"] for token in tokens} == {"drasi", "draco"}, "both send tokens")
+        gains = [gain for service in (spool, p.blueprint, *p.members)
+                 for gain in find_gains(running, service, tokens)]
+        check(not gains, f"no method accepts them: {gains}")
+        codes = {running.add(Caller(token)).call(p.blueprint, f"{SD}/{method}", {
+            "pid": read_claims(token)["sub"], **more})[0] for token in tokens
+            for method, more in (("Finalize", {}),
+                                 ("Report", {"token": token, "runningState": 3, "healthState": 1}))}
+        check(codes == {"UNAUTHENTICATED"}, f"they neither end nor change a registration: {codes}")
+        a_service_accepts_the_tokens_that_are_for_it(p, registered.token, spool)
+        registered.end()
+
+
+def a_process_that_is_not_registered_sends_no_token(running):
+    folder, orders = Path(running.directory("drasi")), running.add(Recorder())
+    (folder / "token").write_text("planted", encoding="ascii")
+    drasi = running.add(processes.service("drasi", [
+        f"--service.entrypoint=http://{processes.held_address()}", f"--service.token_file={folder}/token"]))
+    web = Browser(drasi.spawn().listening().ports["http"])
+    for plural, resource in (("sources", push_source("s")), ("continuousQueries", query_of("q", "s")),
+                             ("reactions", reaction_to("q", "r", "Grpc", address=orders.address))):
+        wait_for(plural, lambda path=f"/v1/{plural}/{resource['name']}", spec=resource["spec"]: web.ask(
+            "PUT", path, json.dumps(spec), {"content-type": "application/json"}).status == 200)
+    web.post("/sources/s/events", insertion("1"))
+    wait_for("the reason", lambda: "Blueprint has given none: this process is not registered" in
+             json.dumps(web.ask("GET", "/v1/reactions/r").json()), 60)
+    check("planted" not in repr(orders.calls), "the service does not get the token of service.token_file")
+
+
+main(no_lesser_caller_finds_a_planted_secret, a_service_cannot_use_the_tokens_that_the_platform_sends_to_it,
+     a_process_that_is_not_registered_sends_no_token)

@@ -127,8 +127,8 @@ class Attempt:
 
 def outcome_of(attempts):
     """Some methods put a refusal into an answer, so that their stream can go on."""
-    outcomes = {REFUSED if b"has no right '" in attempt.data[:300] else attempt.outcome
-                for attempt in attempts}
+    outcomes = {REFUSED if re.search(rb"has no right '|token refused: ", attempt.data[:300])
+                else attempt.outcome for attempt in attempts}
     return next((outcome for outcome in (ANSWERS, REFUSED) if outcome in outcomes), NEITHER)
 
 

@@ -241,7 +241,8 @@ int drs_draco_reaction(struct drs_connector *c, struct chassis_error *err)
     const char *address = drs_property(c, "address");
     struct hub h = {0};
     begin_batch(&h);
-    int rc = drs_remote_open(&h.remote, c, address[0] != '\0' ? address : "draco", false, err);
+    int rc =
+        drs_remote_open_callee(&h.remote, c, address[0] != '\0' ? address : "draco", "draco", err);
     if (rc == 0) {
         rpc_client_watch_cluster(h.remote.client,
                                  &(struct rpc_cluster_options){.service = "draco"});

@@ -109,7 +109,7 @@ int drs_grpc_reaction(struct drs_connector *c, struct chassis_error *err)
     struct consumer k = {.target = address[0] != '\0' ? address : drs_property(c, "service")};
     char leader[64];
     snprintf(leader, sizeof leader, "%s/%" PRIu64, c->cluster_id, c->term);
-    int rc = drs_remote_open(&k.remote, c, k.target, false, err);
+    int rc = drs_remote_open_callee(&k.remote, c, k.target, k.target, err);
     k.remote.metadata = (struct chassis_metadata){"drasi-leader", leader};
     rc = rc == 0 ? drs_deliver(c, &(struct drs_sink){.send = send_events}, &k, err) : rc;
     drs_remote_close(&k.remote);
