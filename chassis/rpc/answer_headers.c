@@ -5,6 +5,8 @@
 #include "proto/check.h"
 #include "rpc/server_impl.h"
 
+enum { NAME_BYTES_MAX = 64 << 10 }; /* libnghttp2 would close the connection */
+
 static const char no_room[] =
     "an answer has at most 64 headers and 64 trailers, within the call's memory";
 
@@ -29,7 +31,7 @@ static bool is_valid_name(const struct chassis_call *call, const char *key)
             return false;
         }
     }
-    return key[0] != '\0';
+    return key[0] != '\0' && strlen(key) <= NAME_BYTES_MAX;
 }
 
 /* Removes the blanks at both ends. They would make an answer of HTTP/2 malformed (RFC 9113, 8.2.1). */

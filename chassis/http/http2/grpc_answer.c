@@ -329,6 +329,7 @@ static void submit_trailers(struct http2_stream *s, nghttp2_session *session)
         HTTP2_ADD_CONSTANT(&head, "grpc-status", "0");
     }
     http2_head_add_pairs(&head, &s->tail, true);
+    http2_split_long_values(s, &head);
     nghttp2_submit_trailer(session, s->id, head.fields, head.n);
 }
 
@@ -396,5 +397,6 @@ void http2_grpc_respond(struct http2_stream *s)
     if (has_head && http2_offers_lines(s)) {
         HTTP2_ADD_CONSTANT(&head, RPC_LINES_HEADER, "1");
     }
+    http2_split_long_values(s, &head);
     http2_respond(s, &head, has_head ? read_answer : NULL, has_head && lasting);
 }

@@ -376,8 +376,7 @@ static void go_on(struct http2_stream *s)
         http2_grpc_cut(s, err.code, err.text);
     }
     pthread_mutex_lock(&s->lock);
-    bool has_status = g->has_status, has_head = g->has_head;
-    bool dropped = g->dropped || !http2_fits_line(s);
+    bool has_status = g->has_status, has_head = g->has_head, dropped = g->dropped;
     bool has_data = s->out.len != g->out_begin;
     pthread_mutex_unlock(&s->lock);
     if (dropped) {

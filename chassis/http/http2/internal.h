@@ -383,8 +383,8 @@ void http2_grpc_on_wake(struct chassis_task *task);
 
 /* offer.c */
 bool http2_offers_lines(struct http2_stream *s); /* in the head of this answer */
-/* False if the answer has a field that would break its line. Under the stream's lock. */
-bool http2_fits_line(const struct http2_stream *s);
+/* On a line, cuts each value into pieces of HTTP_LINE_VALUE_BYTES. */
+void http2_split_long_values(const struct http2_stream *s, struct http2_head *head);
 /* False if they are those of a line, and the port has no room for one. */
 bool http2_note_settings(struct http2_connection *c, const nghttp2_settings *settings);
 

@@ -47,23 +47,20 @@ bool http2_offers_lines(struct http2_stream *s)
            has_room(c);
 }
 
-/* libnghttp2 takes a longer field for an error of the whole connection. */
-static bool has_long_field(const struct chassis_buf *pairs)
+/* A head that needs more pieces than it has room for is beyond HTTP2_HEAD_BYTES_MAX in any case. */
+void http2_split_long_values(const struct http2_stream *s, struct http2_head *head)
 {
-    enum { FIELD_BYTES_MAX = 64 << 10 };
-    const char *name, *value;
-    for (size_t at = 0;
-         pairs->len > FIELD_BYTES_MAX && http_pairs_next(pairs, &at, &name, &value);) {
-        if (strlen(name) > FIELD_BYTES_MAX || strlen(value) > FIELD_BYTES_MAX) {
-            return true;
+    for (size_t i = 0; s->connection->is_line && i < head->n; i++) {
+        nghttp2_nv *field = &head->fields[i];
+        if (field->valuelen > HTTP_LINE_VALUE_BYTES && head->n < HTTP2_ANSWER_FIELDS_MAX) {
+            memmove(field + 1, field, (head->n++ - i) * sizeof *field);
+            field[0].valuelen = HTTP_LINE_VALUE_BYTES;
+            field[1].name = (uint8_t *)(uintptr_t)HTTP_LINE_REST_FIELD;
+            field[1].namelen = strlen(HTTP_LINE_REST_FIELD);
+            field[1].value += HTTP_LINE_VALUE_BYTES;
+            field[1].valuelen -= HTTP_LINE_VALUE_BYTES;
         }
     }
-    return false;
-}
-
-bool http2_fits_line(const struct http2_stream *s)
-{
-    return !s->connection->is_line || !(has_long_field(&s->head) || has_long_field(&s->tail));
 }
 
 bool http2_note_settings(struct http2_connection *c, const nghttp2_settings *settings)

@@ -7,6 +7,11 @@
 /* A setting of HTTP/2 by which a line tells its server that the client can do without it. */
 enum { HTTP_LINE_SETTING = 0xf0d1 };
 
+/* libnghttp2 takes a longer value for an error of the whole connection, while gRPC's core accepts it.
+ * So the server sends a line the rest in further fields of this name, which no handler can set. */
+enum { HTTP_LINE_VALUE_BYTES = 64 << 10 };
+#define HTTP_LINE_REST_FIELD "draft+rest"
+
 extern const struct rpc_lines http_lines;
 
 /* So many callers must find no line within a second before a pool dials its first. Tests set it to 0,

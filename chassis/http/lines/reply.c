@@ -8,6 +8,7 @@
 #include "base/base64.h"
 #include "base/bytes.h"
 #include "base/view.h"
+#include "http/lines/lines.h"
 #include "http/protocols/connect.h"
 #include "http/protocols/gzip.h"
 #include "rpc/transport.h"
@@ -91,6 +92,20 @@ static bool take_own_field(struct line_reply *r, struct chassis_view name,
     return true;
 }
 
+static void extend_last_value(struct line_reply *r, struct chassis_view piece)
+{
+    struct field f;
+    uint8_t *last = r->fields.data + r->fields.len - sizeof f;
+    memcpy(&f, last, sizeof f);
+    size_t value_at = f.at + f.name_len;
+    bool is_binary = f.name_len >= 4 && memcmp(r->bytes.data + value_at - 4, "-bin", 4) == 0;
+    if (!is_binary || !base64_decode(piece, BASE64_LENIENT, &r->bytes)) {
+        chassis_buf_append_view(&r->bytes, piece);
+    }
+    f.value_len = (uint32_t)(r->bytes.len - value_at);
+    memcpy(last, &f, sizeof f);
+}
+
 bool line_reply_add_field(struct line_reply *r, bool is_trailer, struct chassis_view name,
                           struct chassis_view value)
 {
@@ -104,15 +119,13 @@ bool line_reply_add_field(struct line_reply *r, bool is_trailer, struct chassis_
     if (take_own_field(r, name, value)) {
         return true;
     }
-    struct field f = {.at = (uint32_t)r->bytes.len, .name_len = (uint32_t)name.len};
-    chassis_buf_append_view(&r->bytes, name);
-    bool is_binary = name.len >= 4 && memcmp(name.data + name.len - 4, "-bin", 4) == 0;
-    if (!is_binary || !base64_decode(value, BASE64_LENIENT, &r->bytes)) {
-        chassis_buf_append_view(&r->bytes, value);
+    if (!chassis_view_is(name, HTTP_LINE_REST_FIELD) || count_fields(r) == 0) {
+        struct field f = {.at = (uint32_t)r->bytes.len, .name_len = (uint32_t)name.len};
+        chassis_buf_append_view(&r->bytes, name);
+        r->n_headers += !is_trailer && r->n_headers == count_fields(r);
+        chassis_buf_append(&r->fields, &f, sizeof f);
     }
-    f.value_len = (uint32_t)r->bytes.len - f.at - f.name_len;
-    r->n_headers += !is_trailer && r->n_headers == count_fields(r);
-    chassis_buf_append(&r->fields, &f, sizeof f);
+    extend_last_value(r, value);
     return true;
 }
 

@@ -73,8 +73,13 @@ static void on_act(const void *handlers, struct chassis_call *call, const void *
         chassis_call_set_trailer(call, "x-end-bin", chassis_view("\n\0", 2));
     }
     if (strchr(letters, 'W') != NULL) {
-        static const uint8_t wide[100000];
+        static char wide[100001];
+        for (size_t i = 0; i < sizeof wide; i++) {
+            wide[i] = (char)('a' + i % 23);
+        }
+        chassis_call_set_header(call, "x-wide", chassis_view(wide, 70000));
         chassis_call_set_trailer(call, "x-wide-bin", chassis_view(wide, sizeof wide));
+        chassis_call_set_trailer(call, "x-narrow", V("1"));
     }
     if (strchr(letters, 'z') != NULL) {
         chassis_call_compress(call);
@@ -167,7 +172,7 @@ static int act_at_once(struct chassis_client *client, const char *const *request
     for (size_t i = 0; i < n; i++) {
         assert_true(answers[i] != NULL
                         ? strncmp(answers[i]->value, requests[i], strlen(requests[i])) == 0
-                        : rc != 0 && (strpbrk(requests[i], "LW") != NULL || client != rig.client));
+                        : rc != 0 && (strchr(requests[i], 'L') != NULL || client != rig.client));
     }
     chassis_arena_fini(&arena);
     return rc;
@@ -222,8 +227,9 @@ static void compare_ways(const char *path, const char *letters,
 
 static void caller_and_handler_see_the_same_both_ways(void **state)
 {
-    static const char *const letters[] = {"a",  "0", "h", "t",  "ht", "f", "hf", "tf",   "u",
-                                          "hu", "l", "z", "zl", "zf", "L", "zL", "\xff", "HHH"};
+    static const char *const letters[] = {"a",  "0",  "h",    "t",   "ht", "f",  "hf",
+                                          "tf", "u",  "hu",   "l",   "z",  "zl", "zf",
+                                          "L",  "zL", "\xff", "HHH", "W",  "Wf"};
     static const char *const others[] = {"Nothing", "Operate", "Peer", "Service", "Early", "Sum"};
     const struct chassis_pair headers[] = {{"x-one", V(" a, b ")},
                                            {"x-one", V("")},
