@@ -349,7 +349,9 @@ int kafka_connection_open(const struct kafka_access *access,
     pthread_mutex_init(&c->mutex, NULL);
     kafka_handshakes_init(&c->handshakes, access->reloaded);
     int rc = access->mechanism != NULL ? read_password(access, &password, err) : 0;
-    rc = rc == 0 ? start_client(c, (const char *)password.data, err) : rc;
+    if (rc == 0) {
+        rc = start_client(c, (const char *)password.data, err);
+    }
     wipe_password(&password);
     if (rc != 0) {
         rd_kafka_conf_destroy(c->options.conf);

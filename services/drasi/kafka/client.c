@@ -85,6 +85,7 @@ static int open_connection(struct kafka_client *k, const char *brokers, struct c
         NULL};
     /* clang-format on */
     struct drs_connector *c = k->connector;
+    CHASSIS_TRY(drs_property_secret(c, "user", &k->user, err));
     struct kafka_access access = {.servers = brokers,
                                   .client_id = "drasi",
                                   .tls = uses_tls(c),
@@ -210,8 +211,9 @@ int kafka_open(struct kafka_client *k, struct drs_connector *c, struct chassis_e
     struct chassis_buf brokers = {0};
     k->connector = c;
     int rc = list_brokers(c, &brokers, err);
-    rc = rc == 0 ? drs_property_secret(c, "user", &k->user, err) : rc;
-    rc = rc == 0 ? open_connection(k, (const char *)brokers.data, err) : rc;
+    if (rc == 0) {
+        rc = open_connection(k, (const char *)brokers.data, err);
+    }
     chassis_buf_fini(&brokers);
     return rc == 0 ? add_topics(k, err) : rc;
 }
