@@ -4,7 +4,7 @@ target_link_libraries(drasi_rig PRIVATE draft_options PUBLIC draft_drasi_machine
 
 add_library(drasi_script STATIC script.c)
 target_link_libraries(drasi_script PRIVATE draft_options PUBLIC drasi_rig test_support)
-foreach(name scenarios operators machine holds clauses selection cache watermarks)
+foreach(name scenarios operators machine holds clauses selection cache watermarks clock)
     chassis_test(NAME drasi_${name} KIND unit SOURCES ${name}_test.c LIBS drasi_script)
 endforeach()
 # The processor's floats are the judge of exact sums.
