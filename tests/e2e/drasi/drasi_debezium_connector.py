@@ -51,7 +51,7 @@ def timers_wait_for_heartbeats(running):
     put("b", "new", stopped_ms)
     says(rest, "sources", "shop", f"topic '{HEARTBEATS}' gets no heartbeats")
     says(rest, "continuousQueries", "unpaid", "is failing")
-    check(rest.metric('drasi_source_failing{source="shop"}') == 1, "the metric says so too")
+    becomes(lambda: rest.metric('drasi_source_failing{source="shop"}'), 1, "the metric says so too")
     check(rest.rows("unpaid") == [], "a connector that has stopped raises no alarm")
 
     sent_ms = now_ms()
@@ -196,7 +196,7 @@ def repeated_events_of_mysql_are_skipped(running):
     send(*first, *first, of_mysql("b", 1, 10, 200, gtid="u:7"))
     shows(rest, "the log goes on in its next file", a=1, b=1, z=0)
     check(drasi.ever_added(rest, "new") == ["a"], "no row has come twice")
-    check(rest.metric('drasi_repeats_skipped_total{source="shop"}') == 1, "the skipped event is counted")
+    becomes(lambda: rest.metric('drasi_repeats_skipped_total{source="shop"}'), 1, "the repeat is counted")
     send(of_mysql("b", 2, 2, 100, gtid="u:8"))
     shows(rest, "after a failover the position is lower, but not the GTID", a=1, b=2, z=0)
     last = [of_mysql("c", "new", 2, 500, gtid="u:9"), of_mysql("c", 1, 2, 600, gtid="u:9")]

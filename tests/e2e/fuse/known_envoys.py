@@ -75,7 +75,7 @@ def no_guard_is_confirmed_without_a_disconnected_envoy(running):
     check(platform.guard("192.0.2.0/26", "--without-fuse=edge").code == 0, "the option lets a guard through")
     check("warning: Envoy edge" in platform.dctl("routes", "delete", "slow").err, "a deletion gets a warning")
     check("!proxy-disconnected/edge" in findings(platform.cluster.endpoint), "it is a finding")
-    check(second.metric("fuse_proxies_disconnected") == 1, "a metric counts it")
+    wait_for("its count in a metric", lambda: second.metric("fuse_proxies_disconnected") == 1)
     dctl_ok(second.address, "proxies", "remove", "edge")
     await_list("it is forgotten", first)
     check(platform.guard("192.0.2.0/27").code == 0, "guards are confirmed again")

@@ -164,14 +164,14 @@ def plain_records_get_a_type_or_are_named(running, kafka, url):
     blind = start(running, "blind", url, f"{KEY}topics=order.*=orders", types="order.*", group="blind")
     blind.reports("subscriptions", "'orders/blind' has skipped records", "'plain:TYPE=orders'")
     wait_for("the warning", lambda: "records are skipped" in blind.output())
-    check(blind.metric("chassis_broker_gaps_total") == 1, "the skipped record is counted")
+    wait_for("its count", lambda: blind.metric("chassis_broker_gaps_total") == 1)
     typed = start(running, "typed", url, f"{KEY}topics=order.*=orders,plain:order.plain=orders",
                   types="order.*", group="typed", deliveries=1)
     parts = {"headertypeid": "com.shop.Placed",
              "recordkeybase64": base64.b64encode(struct.pack(">q", 7)).decode()}
     check(typed.event("failed", type="order.plain")["attributes"] == parts, "a handler sees the whole record")
     typed.reports("subscriptions", "'orders/typed' has made dead letters")
-    check(typed.metric("chassis_broker_dead_letters_total") >= 1, "they are counted")
+    wait_for("their count", lambda: typed.metric("chassis_broker_dead_letters_total"))
     undertaker = start(running, "undertaker", url, f"{KEY}topics=order.*=orders", types="order.*",
                        stream="dead-letters")
     check(undertaker.event()["attributes"].items() > parts.items(), "and so does its dead letter")
@@ -194,7 +194,7 @@ def a_group_says_what_it_has_missed(running, kafka, url):
     wait_for("the warning", lambda: any("Kafka has forgotten it" in line and '"records":3' in line
                                         for line in member.output().splitlines()), PATIENCE)
     member.reports("subscriptions", "'old/new' has skipped the topic's earlier records")
-    check(member.gauge("skipped_backlog_events", "old") == 3, "the metric has their number")
+    wait_for("their number in the metric", lambda: member.gauge("skipped_backlog_events", "old") == 3)
     wait_for("its offset", lambda: kafka.commits("new", "old", 1) == [3], PATIENCE)
     produce_event(kafka, "old", "unwanted")
     produce_event(kafka, "old", "a")
