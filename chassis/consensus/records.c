@@ -201,7 +201,8 @@ int chassis_consensus_admit(struct chassis_consensus *n, bool urgent, struct cha
         return 0;
     }
     if (n->space.disk == CHASSIS_ROOM_ENOUGH) {
-        return majority_has_room(n, CHASSIS_ROOM_ENOUGH, false)
+        return majority_has_room(n, CHASSIS_ROOM_ENOUGH, false) &&
+                       space_find_majority(n) == ACCEPTS_ALL
                    ? 0
                    : chassis_error_set(err, CHASSIS_NO_SPACE, "%s", space_explain_refusal(n));
     }
@@ -214,8 +215,17 @@ int chassis_consensus_admit(struct chassis_consensus *n, bool urgent, struct cha
 
 bool chassis_consensus_reclaims_room(struct chassis_consensus *n)
 {
-    return n->space.disk == CHASSIS_ROOM_ENOUGH ? majority_has_room(n, CHASSIS_ROOM_ENOUGH, true)
-                                                : space_expects_room(n);
+    if (n->space.disk != CHASSIS_ROOM_ENOUGH) {
+        return space_expects_room(n);
+    }
+    return majority_has_room(n, CHASSIS_ROOM_ENOUGH, true) &&
+           (space_find_majority(n) == ACCEPTS_ALL || space_full_voter_makes_room(n));
+}
+
+bool chassis_consensus_is_blocked(const struct chassis_consensus *n)
+{
+    return space_find_majority(n) == ACCEPTS_NOTHING && n->space.reclaim != RECLAIM_RUNNING &&
+           !space_full_voter_makes_room(n);
 }
 
 bool chassis_consensus_has_reserve(struct chassis_consensus *n)

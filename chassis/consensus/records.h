@@ -25,6 +25,8 @@ void chassis_consensus_wake(struct chassis_consensus *node);
 int chassis_consensus_admit(struct chassis_consensus *node, bool urgent, struct chassis_error *err);
 /* After CHASSIS_NO_SPACE: whether the disks that lack room are making some. */
 bool chassis_consensus_reclaims_room(struct chassis_consensus *node);
+/* Whether an entry waits for disks that cannot take it and make no room. No trim passes that entry. */
+bool chassis_consensus_is_blocked(const struct chassis_consensus *node);
 /* Whether most of the reserve is free, here and on a majority. */
 bool chassis_consensus_has_reserve(struct chassis_consensus *node);
 /* False while a write is under way: the entry can grow meanwhile. */

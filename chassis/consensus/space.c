@@ -277,8 +277,7 @@ static unsigned count_storing(const struct chassis_consensus *n, enum disk_accep
     return count;
 }
 
-/* If too few voters are connected, the disks are not the cause. */
-static enum disk_accepts find_majority(const struct chassis_consensus *n)
+enum disk_accepts space_find_majority(const struct chassis_consensus *n)
 {
     for (enum disk_accepts level = ACCEPTS_ALL; level <= ACCEPTS_NOTHING; level++) {
         if (count_storing(n, level) > node_voters(n) / 2) {
@@ -288,7 +287,7 @@ static enum disk_accepts find_majority(const struct chassis_consensus *n)
     return ACCEPTS_ALL;
 }
 
-static bool full_voter_makes_room(const struct chassis_consensus *n)
+bool space_full_voter_makes_room(const struct chassis_consensus *n)
 {
     peer_foreach (p, n) {
         if (p->up && p->health.stores != ACCEPTS_ALL && node_votes(n, p->member->id) &&
@@ -303,11 +302,11 @@ static bool full_voter_makes_room(const struct chassis_consensus *n)
 static void check_majority(struct chassis_consensus *n, uint64_t now)
 {
     enum disk_accepts was = n->space.majority;
-    n->space.majority = n->o.records == NULL ? find_majority(n) : ACCEPTS_ALL;
+    n->space.majority = n->o.records == NULL ? space_find_majority(n) : ACCEPTS_ALL;
     if (n->space.majority == ACCEPTS_ALL || node_only_voter(n)) {
         return;
     }
-    if (n->space.majority > was || full_voter_makes_room(n)) {
+    if (n->space.majority > was || space_full_voter_makes_room(n)) {
         n->space.expected_ns = now + VISIBLE_MS * CHASSIS_NS_PER_MS;
     }
     if (was == ACCEPTS_ALL) {
@@ -398,6 +397,9 @@ static bool frees_room(const struct chassis_consensus *n,
                        const struct chassis_journal_record *entry)
 {
     struct envelope e;
+    if (n->o.records != NULL) {
+        return false; /* the entries that do are marked as urgent */
+    }
     return entry->type != RAFT_COMMAND || envelope_decode(entry->payload, &e) != 0 ||
            e.kind != ENVELOPE_SERVICE ||
            space_plan_accepts(ACCEPTS_DELETIONS, frees_of(n, e.command));
@@ -406,7 +408,7 @@ static bool frees_room(const struct chassis_consensus *n,
 bool space_stores_alone(const struct chassis_consensus *n,
                         const struct chassis_journal_record *entry)
 {
-    return n->space.disk != CHASSIS_ROOM_ENOUGH && n->o.records == NULL && frees_room(n, entry);
+    return n->space.disk != CHASSIS_ROOM_ENOUGH && frees_room(n, entry);
 }
 
 /* Whether the other voters commit ordinary entries without this node. */

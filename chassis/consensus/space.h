@@ -77,6 +77,10 @@ uint64_t chassis_consensus_room_of_peers(struct chassis_consensus *node);
  * freed, so the deletions that a late follower applies together could copy most of its store. */
 bool space_stores_alone(const struct chassis_consensus *n,
                         const struct chassis_journal_record *entry);
+/* The entries that a majority can store. If too few voters are connected, the disks are not the cause,
+ * and it returns ACCEPTS_ALL. */
+enum disk_accepts space_find_majority(const struct chassis_consensus *n);
+bool space_full_voter_makes_room(const struct chassis_consensus *n);
 /* Whether no majority stores any entry, and no room is being made. Proposals would wait in vain. */
 bool space_blocks_entries(struct chassis_consensus *n);
 /* Whether this node takes a command of its own callers, as far as its disk decides that. With

@@ -90,6 +90,15 @@ static enum disk_accepts find_accepts_when_full(const struct disk_facts *f)
                                                                 : ACCEPTS_DELETIONS;
 }
 
+/* The trims of replicated streams may use the whole reserve, unless an entry waits before them. */
+static enum disk_accepts find_stores_when_full(const struct disk_facts *f, bool lends_reserve)
+{
+    if (f->has_store) {
+        return find_accepts_when_full(f);
+    }
+    return f->is_stalled && !lends_reserve ? ACCEPTS_NOTHING : ACCEPTS_DELETIONS;
+}
+
 static enum disk_accepts find_accepts(const struct disk_facts *f, enum chassis_room room)
 {
     if (room != CHASSIS_ROOM_LOW) {
@@ -142,9 +151,9 @@ struct disk_plan space_plan_disk(const struct disk_facts *f)
         !f->is_leader && f->has_store && plan.next == RECLAIM_RUNNING &&
         f->free < space_plan_low_mark(f) - share(f->reserve, SHARE_GAINING_CHECKPOINT);
     plan.accepts = find_accepts(f, plan.room);
-    plan.lends_reserve = f->has_store && find_spare(f) >= share(full_mark(f), SHARE_ENTRIES);
+    plan.lends_reserve = find_spare(f) >= share(full_mark(f), SHARE_ENTRIES);
     bool stores_all = f->free >= full_mark(f) && (!f->is_stalled || plan.lends_reserve);
-    plan.stores = stores_all ? ACCEPTS_ALL : find_accepts_when_full(f);
+    plan.stores = stores_all ? ACCEPTS_ALL : find_stores_when_full(f, plan.lends_reserve);
     plan.shrinks_store = shrinks_store(f, &plan);
     plan.burst =
         (plan.room == CHASSIS_ROOM_FULL ? share(full_mark(f), SHARE_COMPACTION) : f->reserve) /

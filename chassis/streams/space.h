@@ -6,6 +6,8 @@
 
 /* True while removed records are about to give room back, on the nodes that lack it. */
 bool chassis_streams_reclaims_room(struct chassis_streams *streams);
+/* chassis_consensus_is_blocked. False on a lone node. */
+bool chassis_streams_is_blocked(const struct chassis_streams *streams);
 /* chassis_journal_burst_bytes of this node. */
 uint64_t chassis_streams_burst_bytes(struct chassis_streams *streams);
 

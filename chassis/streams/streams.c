@@ -63,10 +63,18 @@ uint64_t chassis_streams_burst_bytes(struct chassis_streams *s)
     return chassis_journal_burst_bytes(s->journal);
 }
 
+bool chassis_streams_is_blocked(const struct chassis_streams *s)
+{
+    return s->node != NULL && chassis_consensus_is_blocked(s->node);
+}
+
 bool chassis_streams_reclaims_room(struct chassis_streams *s)
 {
     if (s->node == NULL) {
         return chassis_journal_reclaims_room(s->journal);
+    }
+    if (chassis_streams_is_blocked(s)) {
+        return false;
     }
     return s->pending.removal_number != 0 || chassis_consensus_reclaims_room(s->node) ||
            (s->pending.removed_ns != 0 &&

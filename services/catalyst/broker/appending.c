@@ -56,8 +56,9 @@ static struct fingerprint identify(const struct cat_append *append, uint32_t i)
 static bool expects_room(struct stream *s)
 {
     struct cat_broker *b = s->broker;
-    return cat_log_is_journal(s->log) && (s->n_batches != 0 || cat_retention_is_removing(b) ||
-                                          chassis_streams_reclaims_room(b->streams));
+    return cat_log_is_journal(s->log) && !chassis_streams_is_blocked(b->streams) &&
+           (s->n_batches != 0 || cat_retention_is_removing(b) ||
+            chassis_streams_reclaims_room(b->streams));
 }
 
 /* Lets a batch wait for room, and returns 0. Otherwise returns why its events are refused. */
@@ -67,7 +68,7 @@ static int wait_for_room(struct batch *batch, struct chassis_error *err)
     uint64_t now_ns = chassis_now_ns(b->loop);
     cat_retention_flush(b);
     if (!expects_room(batch->stream)) {
-        return cat_log_is_journal(batch->stream->log) ? cat_advise_on_full_disk(err)
+        return cat_log_is_journal(batch->stream->log) ? cat_advise_on_full_disk(b->streams, err)
                                                       : CHASSIS_NO_SPACE;
     }
     if (b->closing) {

@@ -333,13 +333,15 @@ static void save_before_removal(struct cat_catalog *c, const struct cat_change *
     }
 }
 
-int cat_advise_on_full_disk(struct chassis_error *err)
+int cat_advise_on_full_disk(const struct chassis_streams *streams, struct chassis_error *err)
 {
     struct chassis_error facts = *err;
+    const char *deletions = chassis_streams_is_blocked(streams)
+                                ? "refused too"
+                                : "accepted: `dctl streams purge STREAM`";
     return chassis_error_set(err, CHASSIS_NO_SPACE,
-                             "%s; deletions are accepted: `dctl streams purge STREAM`; "
-                             "see " CHASSIS_FULL_DISK_PAGE,
-                             facts.text);
+                             "%s; deletions are %s; see " CHASSIS_FULL_DISK_PAGE, facts.text,
+                             deletions);
 }
 
 /* Rows are small, and groups cannot wait for them. So they take a part of the reserve while removed
@@ -356,7 +358,7 @@ static int append_commit(struct cat_catalog *c, struct cat_commit *commit,
         return rc == 0 ? 0 : chassis_error_set(err, rc, "%s", why.text);
     }
     if (!chassis_streams_reclaims_room(c->streams)) {
-        rc = cat_advise_on_full_disk(&why);
+        rc = cat_advise_on_full_disk(c->streams, &why);
         return chassis_error_set(err, rc, "%s", why.text);
     }
     uint64_t borrowed = c->borrowed_bytes + commit->payload.len + COMMIT_OVERHEAD;

@@ -91,7 +91,7 @@ void cat_catalog_before_removal(struct cat_catalog *catalog, enum cat_saver who,
 int cat_catalog_commit(struct cat_catalog *catalog, const struct cat_change *changes, size_t n,
                        struct cat_commit *commit, struct chassis_error *err);
 /* Appends the way out to the journal's refusal for space. Returns CHASSIS_NO_SPACE. */
-int cat_advise_on_full_disk(struct chassis_error *err);
+int cat_advise_on_full_disk(const struct chassis_streams *streams, struct chassis_error *err);
 /* While set, commits are taken on a nearly full disk too. */
 void cat_catalog_set_urgent(struct cat_catalog *catalog, bool urgent);
 /* Durable rows. CHASSIS_NOT_FOUND. The value is borrowed until the next change of the row. */

@@ -26,6 +26,7 @@ class Nodes:
     """Nodes of one program, each on a small disk. A subclass knows the data of its service."""
     PROGRAM = ""
     WORDS: dict[str, str] = {}  # what the operator puts into the command of the error
+    ROUNDS = 200  # of grow(), which take a good part of 128 MiB
 
     def __init__(self, running, count, mib=64, folder=None, flags=()):
         directory = running.directory("way-out")
@@ -158,6 +159,7 @@ class Draco(Nodes):
     """An agent works off a backlog with large results, which goes on while the disk is low."""
     PROGRAM = "draco"
     WORDS = {"STATUS": "Succeeded"}
+    ROUNDS = 80
 
     def __init__(self, running, count, **options):
         keys = running.directory("keys")
@@ -189,6 +191,7 @@ class Draco(Nodes):
 class Drasi(Nodes):
     PROGRAM = "drasi"
     WORDS = {"QUERY": "bulk", "SOURCE": "bulk"}
+    ROUNDS = 50
     sent = 0
 
     def push(self, source, count, size):
@@ -224,18 +227,30 @@ def fill(nodes, may_hang=False):
     wait_for("a full disk", lambda: is_refused() and is_refused(), 300, 0)
 
 
-def follow_the_error(nodes):
+def wait_for_advice(nodes):
+    seen = set()
+
     def find_advice():
         text = nodes.grow()
+        if text[:40] not in seen:
+            seen.add(text[:40])
+            note(text or "accepted")
         return "deletions are accepted" in text and text
-    text = wait_for("an error that says what to do", find_advice, 60, 0)
-    note(text)
-    check(re.search(r"[\d.]+ MiB are free.* MiB of live data|no majority has room", text), "it has the facts")
-    check(f"see {PAGE}" in text and os.path.exists(f"{processes.SOURCE}/{PAGE}"), "it names the page")
+    return wait_for("an error that says what to do", find_advice, 60, 0)
+
+
+def run_advice(nodes, text, endpoint):
     for command in re.search("`(.*)`", text)[1].split("; "):
         words = re.sub("[A-Z]{2,}", lambda word: nodes.WORDS[word[0]], command).split()
-        done = dctl(nodes.endpoint, *words[1:], seconds=300)
+        done = dctl(endpoint, *words[1:], seconds=300)
         check(done.code == 0, f"{' '.join(words)} {done.err}")
+
+
+def follow_the_error(nodes):
+    text = wait_for_advice(nodes)
+    check(re.search(r"[\d.]+ MiB are free.* MiB of live data|no majority has room", text), "it has the facts")
+    check(f"see {PAGE}" in text and os.path.exists(f"{processes.SOURCE}/{PAGE}"), "it names the page")
+    run_advice(nodes, text, nodes.endpoint)
     wait_for("that writes are accepted", lambda: nodes.write() == "", PATIENCE, 0.1)
     check(all(node.alive() for node in nodes.nodes), "writes are accepted again, and no node has ended")
     check(nodes.has_all(), "the other data are whole")
@@ -378,38 +393,72 @@ def two_full_followers_of_catalyst_are_named(running):
     refused_by_full_followers(running, Catalyst)
 
 
+def store_data(running, kind):
+    nodes = kind(running, 3, mib=128)
+    nodes.prepare()
+    for _ in range(kind.ROUNDS):
+        nodes.grow()
+    leader = nodes.leader()
+    return nodes, leader, [node for node in nodes.nodes if node is not leader]
+
+
+def fill_followers(running, kind):
+    nodes, leader, followers = store_data(running, kind)
+    nodes.leave_free(7 * MIB, followers)
+    return nodes, leader, followers
+
+
 @heavy(FILLS)
 def two_full_followers_still_store_deletions(running):
-    nodes = Blueprint(running, 3, mib=128)
-    nodes.prepare()
-    for _ in range(200):
-        nodes.grow()
-    leader = nodes.leader()
-    nodes.leave_free(7 * MIB, [node for node in nodes.nodes if node is not leader])
-    follow_the_error(nodes)
+    follow_the_error(fill_followers(running, Blueprint)[0])
 
 
-@heavy(FILLS)
-def a_full_follower_catches_up_with_deletions(running):
-    """In one transaction they would copy nearly every page of its store."""
-    nodes = Blueprint(running, 3, mib=128)
-    nodes.prepare()
-    for _ in range(200):
-        nodes.grow()
-    leader = nodes.leader()
-    followers = [node for node in nodes.nodes if node is not leader]
-    late = followers[0]
-    nodes.leave_free(7 * MIB, followers)
-    wait_for("their full disks", lambda: "deletions are accepted" in nodes.grow(), 60, 0)
+def catch_up_with_deletions(running, kind):
+    nodes, leader, (other, late) = fill_followers(running, kind)
+    text = wait_for_advice(nodes)
     late.server.freeze()
-    done = dctl(leader.address, "kv", "del", "--prefix", "device/", "--yes", seconds=300)
-    check(done.code == 0, f"the others delete the records {done.err}")
-    wait_for("their compaction", lambda: "there is space again" in followers[1].output(), PATIENCE, 0.1)
+    run_advice(nodes, text, leader.address)
+    wait_for("their compaction", lambda: "there is space again" in other.output(), PATIENCE, 0.1)
     late.server.process.send_signal(signal.SIGCONT)
     applied = "chassis_consensus_applied_index"
     wanted = leader.metric(applied)
     wait_for("its deletions", lambda: not late.alive() or late.metric(applied) >= wanted, PATIENCE, 0.1)
     check(late.alive() and late.stop() == 0, "the follower has stored them")
+
+
+@heavy(FILLS)
+def a_full_follower_catches_up_with_deletions(running):
+    """In one transaction they would copy nearly every page of its store."""
+    catch_up_with_deletions(running, Blueprint)
+
+
+@heavy(FILLS)
+def full_followers_of_draco(running):
+    follow_the_error(fill_followers(running, Draco)[0])
+    catch_up_with_deletions(running, Draco)
+
+
+@heavy(FILLS)
+def full_followers_of_drasi(running):
+    follow_the_error(fill_followers(running, Drasi)[0])
+    catch_up_with_deletions(running, Drasi)
+
+
+@heavy(FILLS)
+def full_followers_of_catalyst(running):
+    """An event that was on its way must not block the purge."""
+    follow_the_error(fill_followers(running, Catalyst)[0])
+
+
+@heavy(FILLS)
+def a_full_follower_of_catalyst_beside_a_dead_one(running):
+    nodes, leader, (full, dead) = store_data(running, Catalyst)
+    dead.kill()
+    nodes.leave_free(7 * MIB, [full])
+    text = wait_for_advice(nodes)
+    check(f"no majority has room: the disk is nearly full on '{full.name}'" in text, text)
+    run_advice(nodes, text, leader.address)
+    wait_for("that writes are accepted", lambda: nodes.write() == "", PATIENCE, 0.1)
 
 
 def the_folder_moves_to_a_larger_disk(running):
@@ -432,5 +481,6 @@ main(blueprint_alone, blueprint_as_three, catalyst_alone, catalyst_as_three, dra
      drasi_alone, drasi_as_three, blueprint_and_draco_that_the_latest_release_has_filled,
      an_emptied_store_gives_its_room_back, two_full_followers_are_named,
      two_full_followers_of_catalyst_are_named, two_full_followers_still_store_deletions,
-     a_full_follower_catches_up_with_deletions,
-     the_folder_moves_to_a_larger_disk, *[all_that_the_latest_release_has_filled] * ALL)
+     a_full_follower_catches_up_with_deletions, the_folder_moves_to_a_larger_disk,
+     full_followers_of_catalyst, a_full_follower_of_catalyst_beside_a_dead_one,
+     *[all_that_the_latest_release_has_filled, full_followers_of_draco, full_followers_of_drasi] * ALL)
