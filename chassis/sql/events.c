@@ -22,7 +22,7 @@ static int check_transaction(struct chassis_sql *txn, const char *function,
         chassis_error_set(&why, CHASSIS_INTERNAL, "%s needs the `txn` of chassis_sql_transaction",
                           function);
     } else if (!sql_keeper_has_events(txn->db)) {
-        chassis_error_set(&why, CHASSIS_FAILED_PRECONDITION,
+        chassis_error_set(&why, CHASSIS_INTERNAL,
                           "%s needs chassis_with_broker, and the tables that the migrations make",
                           function);
     }

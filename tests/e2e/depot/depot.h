@@ -14,6 +14,7 @@ void setup(struct chassis *c);
 /* sql_test.c */
 void constraints_have_kinds_and_names(struct chassis_test *t);
 void a_named_constraint_has_its_text(struct chassis_test *t);
+void a_missing_broker_is_no_fault_of_the_caller(struct chassis_test *t);
 void lists_are_parameters(struct chassis_test *t);
 void arrays_fill_repeated_fields(struct chassis_test *t);
 void json_has_the_spellings_of_columns(struct chassis_test *t);

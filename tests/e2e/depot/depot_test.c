@@ -143,7 +143,7 @@ static void foreign_json_is_escaped(struct chassis_test *t)
 CHASSIS_TEST_MAIN(setup, a_missing_mask_means_the_fields_that_are_set,
                   a_mask_is_applied_to_any_message, foreign_json_is_escaped, foreign_json_is_posted,
                   constraints_have_kinds_and_names, a_named_constraint_has_its_text,
-                  lists_are_parameters, arrays_fill_repeated_fields, pages_have_each_row_once,
-                  wrong_pages_are_refused, json_has_the_spellings_of_columns,
-                  a_violation_belongs_to_its_call, mistakes_are_warned_of,
-                  a_marked_line_is_for_one_engine)
+                  a_missing_broker_is_no_fault_of_the_caller, lists_are_parameters,
+                  arrays_fill_repeated_fields, pages_have_each_row_once, wrong_pages_are_refused,
+                  json_has_the_spellings_of_columns, a_violation_belongs_to_its_call,
+                  mistakes_are_warned_of, a_marked_line_is_for_one_engine)

@@ -341,3 +341,16 @@ void wrong_pages_are_refused(struct chassis_test *t)
     run(t, "UPDATE crates SET place = NULL");
     page(t, "place, id", 2, "", CHASSIS_INTERNAL, "never NULL");
 }
+
+static int publish(struct chassis_sql *txn, void *data, struct chassis_error *err)
+{
+    return chassis_sql_publish(txn, &(struct chassis_event){.type = chassis_view_str("a")}, err);
+}
+
+void a_missing_broker_is_no_fault_of_the_caller(struct chassis_test *t)
+{
+    struct chassis_error err = {0};
+    fill(t);
+    chassis_test_equal(t, chassis_sql_transaction(db, publish, t, &err), CHASSIS_INTERNAL);
+    chassis_test_check(t, strstr(err.text, "chassis_with_broker") != NULL);
+}
