@@ -51,7 +51,11 @@ void chassis_with_interceptor(struct chassis *c, const struct chassis_intercepto
 
 void chassis_with_authenticator(struct chassis *c, chassis_authenticator_fn check, void *data)
 {
-    CHASSIS_ASSERT(check != NULL && c->authenticator.check == NULL);
+    CHASSIS_ASSERT(check != NULL);
+    if (c->authenticator.check != NULL) {
+        CHASSIS_PANIC("a service has one authenticator, but chassis_with_authenticator is called "
+                      "twice: let one function try both checks");
+    }
     ROOM(c->n_interceptors, RUNTIME_INTERCEPTORS_MAX);
     memmove(c->interceptors + 1, c->interceptors, c->n_interceptors++ * sizeof *c->interceptors);
     c->authenticator = (struct rpc_authenticator){check, data};
