@@ -213,16 +213,16 @@ static void judge_disk(struct judge *j, const struct survey_cluster *c, const st
     const char *who = s.n > 1 ? JUDGE_TEXT(j, "%s (%s)", host_of(j, n->address), s.services)
                       : c->n_nodes == 1 ? c->service
                                         : JUDGE_TEXT(j, "node %s of %s", n->name, c->service);
-    judge_add(
-        j, (struct survey_finding){.id = JUDGE_TEXT(j, "disk-full/%s/%s", c->service, n->name),
-                                   .error = is_at_reserve(s.worst),
-                                   .text = JUDGE_TEXT(j, "The disk of %s is nearly full", who),
-                                   .reason = JUDGE_TEXT(j, "%s free; writes are refused below %s",
-                                                        judge_size(j, s.worst->disk_free_bytes),
-                                                        judge_size(j, s.worst->disk_reserve_bytes)),
-                                   .address = "#/cluster",
-                                   .command = judge_cluster_command(j, c),
-                                   .advice = "Free space on its file system."});
+    judge_add(j, (struct survey_finding){
+                     .id = JUDGE_TEXT(j, "disk-full/%s/%s", c->service, n->name),
+                     .error = is_at_reserve(s.worst),
+                     .text = JUDGE_TEXT(j, "The disk of %s is nearly full", who),
+                     .reason = JUDGE_TEXT(j, "%s free; writes are refused below %s",
+                                          judge_size(j, s.worst->disk_free_bytes),
+                                          judge_size(j, s.worst->disk_reserve_bytes)),
+                     .address = "#/cluster",
+                     .command = judge_cluster_command(j, c),
+                     .advice = "Remove other files or delete data: see docs/guide/full-disk.md."});
 }
 
 /* ---- links ---- */
