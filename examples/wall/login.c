@@ -1,8 +1,6 @@
 /* docs/guide/api-keys.md explains this. */
 #include "login.h"
 
-#include <openssl/crypto.h>
-
 #include <chassis/forms.h>
 #include <chassis/web.h>
 
@@ -15,16 +13,24 @@ static int read_password(struct chassis *c, void *data, struct chassis_error *er
     return password.len != 0 ? 0 : chassis_error_set(err, CHASSIS_CONFIG, "the password is empty");
 }
 
+/* Unlike strcmp, its time does not show how much of a guess is right. */
+static bool is_password(struct chassis_view guess)
+{
+    size_t difference = guess.len ^ password.len;
+    for (size_t i = 0; i < guess.len; i++) {
+        difference |= guess.data[i] ^ password.data[i % password.len];
+    }
+    return difference == 0;
+}
+
 static int log_in(struct chassis_call *call, const struct chassis_form *form,
                   struct chassis_error *err)
 {
     const char *name = chassis_form_value(form, "name");
-    struct chassis_view guess = chassis_view_str(chassis_form_value(form, "password"));
     if (name == NULL || name[0] == '\0' || strlen(name) > 200) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "give a name of 1 to 200 bytes");
     }
-    /* Unlike strcmp, its time does not show how much of a guess is right. */
-    if (guess.len != password.len || CRYPTO_memcmp(guess.data, password.data, guess.len) != 0) {
+    if (!is_password(chassis_view_str(chassis_form_value(form, "password")))) {
         return chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "the password is wrong");
     }
     chassis_cookie_set_signed(call, key,
