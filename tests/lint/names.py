@@ -14,7 +14,7 @@ WELL_KNOWN = (r"google__protobuf__(any|duration|empty|field_mask|struct|timestam
               r"|(list_|null_|bool_|bytes_|double_|float_|u?int32_|u?int64_|string_)?value)__")
 ALLOWED = {
     "libchassis.a": rf"chassis_|{MESSAGES}|{TOOLS}",
-    "libchassis_test.a": rf"chassis_|{TOOLS}",
+    "libchassis_test.a": rf"chassis_|__cyg_profile_func_|{TOOLS}",  # the hooks of -finstrument-functions
     "libraft.a": rf"raft_|{TOOLS}",
     "libplatform.a": rf"chassis_|{MESSAGES}|{TOOLS}",
 }
