@@ -338,14 +338,22 @@ static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_e
     return c->target != 0 && c->versions_max != 0 ? limit_versions(txn, c, floor, err) : 0;
 }
 
+/* Logs a failure only when it begins, since a full disk makes each retry fail. */
+static void note_status(struct bp_kv *kv, const char *failure, int status, int *last_status)
+{
+    if (status != 0 && status != *last_status) {
+        chassis_log_info(kv->log, failure, chassis_f_code(status));
+    }
+    *last_status = status;
+}
+
 /* After a failure, either another node leads or the next tick retries. */
 static void on_compacted(struct chassis_proposal *proposal)
 {
     struct bp_kv *kv = chassis_container_of(proposal, struct bp_kv, compaction);
     kv->compacting = false;
-    if (proposal->status != 0) {
-        chassis_log_info(kv->log, "compaction not done", chassis_f_code(proposal->status));
-    } else {
+    note_status(kv, "compaction not done", proposal->status, &kv->compaction_status);
+    if (proposal->status == 0) {
         chassis_log_debug(kv->log, "compacted", chassis_f_u64("revision", kv->compacting_to));
     }
     chassis_buf_fini(&proposal->result);
@@ -356,9 +364,9 @@ static void on_recorded(struct chassis_proposal *proposal)
 {
     struct bp_kv *kv = chassis_container_of(proposal, struct bp_kv, record);
     kv->recording = false;
+    note_status(kv, "leader record not written", proposal->status, &kv->record_status);
     if (proposal->status != 0) {
         kv->leader_recorded = false;
-        chassis_log_info(kv->log, "leader record not written", chassis_f_code(proposal->status));
     }
     chassis_buf_fini(&proposal->result);
 }

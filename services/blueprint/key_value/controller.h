@@ -34,6 +34,7 @@ struct bp_kv {
     /* The leader record may wait for the room that a compaction makes, so each has a proposal. */
     struct chassis_proposal compaction, record;
     bool compacting, recording, leader_recorded;
+    int compaction_status, record_status; /* of the last attempt of each */
     uint64_t ticked_ns;
     uint64_t compacting_to, pause_ms; /* the pause follows the compaction */
     struct replica *replica;

@@ -1,5 +1,7 @@
 /* The controllers over a fake consensus, on simulated executors and clock: watches, compaction, the
  * leader record, keys, tokens, heartbeats and expiry. */
+#include <unistd.h>
+
 #include "base/prng.h"
 #include "world.h"
 
@@ -347,6 +349,42 @@ static void compaction_passes_a_leader_record_that_waits_for_room(void **state)
     run_ms(10);
 }
 
+/* Lets the node refuse all proposals for 5 s, and counts the lines of its log with this text. */
+static unsigned count_lines_while_refusing(const char *text)
+{
+    FILE *file = fopen(test_path("log"), "w");
+    int saved = dup(STDERR_FILENO);
+    unsigned n = 0, proposals = w.node.proposals;
+    assert_true(file != NULL && saved >= 0 && dup2(fileno(file), STDERR_FILENO) >= 0);
+    w.node.refusal = CHASSIS_NO_SPACE;
+    run_ms(5000);
+    w.node.refusal = 0;
+    assert_true(dup2(saved, STDERR_FILENO) >= 0);
+    close(saved);
+    fclose(file);
+    assert_true(w.node.proposals >= proposals + 4);
+    const char *at = (const char *)test_read_file(test_path("log")).data;
+    for (; at != NULL && (at = strstr(at, text)) != NULL; at++) {
+        n++;
+    }
+    return n;
+}
+
+static void a_lasting_failure_is_logged_once(void **state)
+{
+    start(1, NULL, NULL);
+    w.node.leader = true;
+    tell_leadership(true);
+    assert_int_equal(count_lines_while_refusing("leader record not written"), 1);
+    w.node.room = CHASSIS_ROOM_LOW;
+    for (unsigned round = 0; round < 2; round++) {
+        set("a", "1");
+        set("a", "2");
+        assert_int_equal(count_lines_while_refusing("compaction not done"), 1);
+        run_ms(5000);
+    }
+}
+
 static void a_freeze_during_the_leader_record_needs_another(void **state)
 {
     start(1, NULL, NULL);
@@ -526,6 +564,7 @@ int main(void)
         TEST(history_from_the_far_future_is_old),
         TEST(a_nearly_full_store_keeps_no_history_until_it_has_room),
         TEST(compaction_passes_a_leader_record_that_waits_for_room),
+        TEST(a_lasting_failure_is_logged_once),
         TEST(a_freeze_during_the_leader_record_needs_another),
         TEST(a_leader_with_room_is_recorded_while_followers_are_low),
         TEST(a_disk_that_will_soon_be_low_keeps_the_newest_history),

@@ -68,8 +68,8 @@ static void run_proposal(struct chassis_task *task)
     struct chassis_proposal *p = work->request;
     struct chassis_txn *txn;
     free(work);
-    if (node->deposed && p->leader_only) {
-        p->status = CHASSIS_UNAVAILABLE;
+    p->status = node->deposed && p->leader_only ? CHASSIS_UNAVAILABLE : node->refusal;
+    if (p->status != 0) {
         chassis_buf_fini(&p->command);
         p->done(p);
         return;

@@ -17,6 +17,7 @@ struct chassis_consensus {
     struct chassis_clock *clock; /* has the time between entries; NULL = `wall_ns` */
     uint64_t applied;
     uint32_t version; /* of the cluster; 0 = 1 */
+    int refusal;      /* of each proposal; 0 = none */
     bool holds_next;  /* the next proposal waits in `held` */
     struct chassis_proposal *held;
     unsigned proposals;     /* seen */
