@@ -221,7 +221,8 @@ void draco_services_call(struct draco_service_call *call, const struct chassis_m
     }
     call->service = absent ? NULL : find(call->name, &err);
     if (call->service == NULL || !admit(call->service, call, &err)) {
-        call->done(call, &(struct chassis_reply){.code = err.code, .text = err.text}, absent);
+        const struct chassis_reply refusal = {.code = err.code, .text = err.text, .not_run = true};
+        call->done(call, &refusal, absent);
         return;
     }
     const struct chassis_call_options how = {

@@ -153,6 +153,24 @@ def an_adapter_that_hangs_holds_up_no_other(running):
     hanging.over.set()
 
 
+def a_job_loses_no_attempt_to_the_limit_of_services(running):
+    """While Blueprint is frozen, each call waits for the address of its adapter."""
+    blueprint = running.cluster(1, SMALL).nodes[0]
+    hub = start_one(running, [*SMALL, f"--service.entrypoint=http://{blueprint.address}"])
+    with ThreadPoolExecutor(8) as pool:
+        extensions = list(pool.map(lambda n: hub.publish(
+            f"e{n}", {"executionModel": f"m{n}/v1", "attempts": 1}), range(260)))
+        blueprint.server.freeze()
+        list(pool.map(hub.create, extensions))
+
+    def find_answered():
+        found = hub.executions()
+        return found if all("statusMessage" in e for e in found) else None
+    found = wait_for("the end of the calls", find_answered, 90, every=0.2)
+    failed = [e["statusMessage"] for e in found if e["status"] == "Failed"]
+    check(not failed, f"no job has failed: {failed[:1]}")
+
+
 def without_access_rules_draco_warns_or_waits(running):
     registry = running.cluster(1, SMALL).endpoint
     adapter = running.add(Adapter(registry))
@@ -182,4 +200,5 @@ def without_access_rules_draco_warns_or_waits(running):
 
 
 main(the_example_is_added_while_draco_runs, the_answer_of_an_adapter_is_a_report,
-     an_adapter_that_hangs_holds_up_no_other, without_access_rules_draco_warns_or_waits)
+     an_adapter_that_hangs_holds_up_no_other, a_job_loses_no_attempt_to_the_limit_of_services,
+     without_access_rules_draco_warns_or_waits)
