@@ -38,7 +38,7 @@ struct callee {
     struct chassis_list waiting;
 };
 
-/* A call that waits for a token, or is made without one. */
+/* A call that waits for a token, or is made after a failed exchange. */
 struct kept_call {
     struct chassis_list link;
     struct chassis_arena arena;
@@ -46,7 +46,7 @@ struct kept_call {
     const void *request;
     uint64_t timeout_ms;
     struct chassis_metadata header;
-    const char *lack; /* why it has no token; NULL = it has one */
+    const char *lack; /* the reason for a refusal; NULL = it has a fresh token */
     chassis_reply_cb done;
     void *data;
 };
@@ -87,8 +87,7 @@ static void finish_kept_call(const struct chassis_reply *reply, void *data)
     struct chassis_reply explained = *reply;
     if (call->lack != NULL && reply->code == CHASSIS_UNAUTHENTICATED) {
         explained.code = CHASSIS_UNAVAILABLE;
-        explained.text = chassis_arena_printf(
-            &call->arena, "it demands a token, and Blueprint has given none: %s", call->lack);
+        explained.text = call->lack;
     }
     call->done(&explained, call->data);
     chassis_arena_fini(&call->arena);
@@ -98,8 +97,12 @@ static void finish_kept_call(const struct chassis_reply *reply, void *data)
 static void send_kept_call(struct callee *k, struct kept_call *call)
 {
     pthread_mutex_lock(&k->mutex);
-    if (k->token.len == 0) {
-        call->lack = chassis_arena_strdup(&call->arena, chassis_error_text(&k->failure));
+    if (k->failure.code != 0) {
+        const char *what = k->token.len == 0
+                               ? "it demands a token, and Blueprint has given none"
+                               : "it refuses the token, and Blueprint has given no new one";
+        call->lack =
+            chassis_arena_printf(&call->arena, "%s: %s", what, chassis_error_text(&k->failure));
     }
     pthread_mutex_unlock(&k->mutex);
     send_call(k, call, finish_kept_call, call);
@@ -204,7 +207,7 @@ void callee_call(struct callee *k, const struct chassis_method *method, const vo
     pthread_mutex_lock(&k->mutex);
     bool exchanges = begin_exchange_if_due(k);
     bool waits = k->is_exchanging && k->failure.code == 0;
-    bool has_token = k->token.len != 0;
+    bool is_fresh = k->failure.code == 0;
     if (waits) {
         chassis_list_append(&k->waiting, &keep_call(&call)->link);
     }
@@ -212,7 +215,7 @@ void callee_call(struct callee *k, const struct chassis_method *method, const vo
     if (exchanges) {
         send_exchange(k);
     }
-    if (!waits && has_token) {
+    if (!waits && is_fresh) {
         send_call(k, &call, done, data);
     } else if (!waits) {
         send_kept_call(k, keep_call(&call));
@@ -222,6 +225,15 @@ void callee_call(struct callee *k, const struct chassis_method *method, const vo
 struct chassis_client *callee_get_client(struct callee *k)
 {
     return k->client;
+}
+
+void callee_swap_token(struct callee *k, struct chassis_buf *token)
+{
+    pthread_mutex_lock(&k->mutex);
+    struct chassis_buf former = k->token;
+    k->token = *token;
+    *token = former;
+    pthread_mutex_unlock(&k->mutex);
 }
 
 int callee_new(struct chassis *c, const char *target, const char *audience,

@@ -19,8 +19,11 @@ int callee_new(struct chassis *c, const char *target, const char *audience,
 void callee_free(struct callee *callee);
 /* Calls made with it directly do not wait for a token. */
 struct chassis_client *callee_get_client(struct callee *callee);
-/* As chassis_client_call. It may first wait up to 3 s for a token. Without one the call is still
- * made, since the method may be public, and a refusal becomes CHASSIS_UNAVAILABLE.
+/* Takes the token from a callee before it is freed, or gives that token to a new callee of the same
+ * audience. The new one uses it until Blueprint answers. */
+void callee_swap_token(struct callee *callee, struct chassis_buf *token);
+/* As chassis_client_call. It may first wait up to 3 s for a token. If none comes, the call is made
+ * with the former token or without one, and a refusal becomes CHASSIS_UNAVAILABLE.
  * Of the options, only `timeout_ms` and one item of `metadata` may be set. */
 void callee_call(struct callee *callee, const struct chassis_method *method, const void *request,
                  const struct chassis_call_options *options, chassis_reply_cb done, void *data);

@@ -165,14 +165,16 @@ int drs_remote_open_callee(struct drs_remote *remote, struct drs_connector *c, c
                            const char *audience, struct chassis_error *err)
 {
     *remote = (struct drs_remote){.connector = c};
-    int rc = callee_new(c->options->chassis, target, audience, NULL, &remote->callee, err);
-    remote->client = rc == 0 ? callee_get_client(remote->callee) : NULL;
-    return rc;
+    CHASSIS_TRY(callee_new(c->options->chassis, target, audience, NULL, &remote->callee, err));
+    callee_swap_token(remote->callee, &c->token);
+    remote->client = callee_get_client(remote->callee);
+    return 0;
 }
 
 void drs_remote_close(struct drs_remote *remote)
 {
     if (remote->callee != NULL) {
+        callee_swap_token(remote->callee, &remote->connector->token);
         callee_free(remote->callee);
     } else {
         chassis_client_free(remote->client);

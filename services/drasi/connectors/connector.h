@@ -39,6 +39,7 @@ struct drs_connector {
     unsigned failures;             /* since it last got on */
     _Atomic uint64_t warned_label; /* a hash of the label that the warning is about, or 0 */
     uint64_t lease_ms;             /* until then no other node leads */
+    struct chassis_buf token;      /* of its callee, between attempts: Blueprint may be down */
 
     pthread_mutex_t mutex; /* guards the next three lines */
     struct drs_connector_status report;

@@ -212,6 +212,7 @@ static void connector_free(struct drs_connector *c)
     chassis_gauge_set(c->failing, 0);
     chassis_log_free(c->log);
     pthread_mutex_destroy(&c->mutex);
+    chassis_buf_fini(&c->token);
     chassis_arena_fini(&c->arena);
     free(c);
 }

@@ -19,6 +19,7 @@ import lib  # noqa: F401
 from certified import (CertifiedPlatform, Deployed, admin_page, insertion, push_source, query_of,
                        reaction_to)
 from draco import Hub
+from drasi import Rest, room, with_rooms
 from e2e import Client, Failed, check, client, grpc, main, note, processes, wait_for
 from guarded import OUTSIDE, SD, Caller, Platform
 from registered import Registered
@@ -374,6 +375,7 @@ def no_lesser_caller_finds_a_planted_secret(running):
 
 class Recorder:
     """A service without TLS. It keeps the headers of all calls, and answers those that have a token."""
+    failure = None  # the code of its answers
 
     def __init__(self):
         self.calls, self.server = [], grpc.server(ThreadPoolExecutor(2), [self])
@@ -383,8 +385,9 @@ class Recorder:
     def service(self, details):
         self.calls.append((details.method, tuple(map(tuple, details.invocation_metadata))))
         has_token = "authorization" in dict(details.invocation_metadata)
+        code = self.failure if has_token else grpc.StatusCode.UNAUTHENTICATED
         return grpc.unary_unary_rpc_method_handler(
-            lambda _, context: b"" if has_token else context.abort(grpc.StatusCode.UNAUTHENTICATED, "no"))
+            lambda _, context: context.abort(code, "the recorder fails") if code else b"")
 
     def remove(self):
         self.server.stop(0)
@@ -501,5 +504,21 @@ def a_process_that_is_not_registered_sends_no_token(running):
     check("planted" not in repr(orders.calls), "the service does not get the token of service.token_file")
 
 
+def a_reaction_keeps_its_token_while_blueprint_is_down(running):
+    p, orders = Platform(running, "drasi"), running.add(Recorder())
+    api = with_rooms(Rest(p.drasi))
+    api.reaction("r", "Grpc", ["warm"], address=orders.address)
+    wait_for("a call with a token", lambda: find_credentials(orders.calls) and
+             api.status("reactions", "r")["state"] == "Running", 60)
+    p.blueprint.kill()
+    orders.failure = grpc.StatusCode.INTERNAL
+    api.push("rooms", room("a", 80))
+    wait_for("the failure", lambda: api.status("reactions", "r")["error"], 60)
+    orders.failure = grpc.StatusCode.UNAUTHENTICATED  # as when the token has expired
+    wait_for("the reason", lambda: "has given no new one" in api.status("reactions", "r")["error"], 60)
+    orders.failure = None
+    wait_for("that it goes on", lambda: api.status("reactions", "r")["state"] == "Running", 60)
+
+
 main(no_lesser_caller_finds_a_planted_secret, a_service_cannot_use_the_tokens_that_the_platform_sends_to_it,
-     a_process_that_is_not_registered_sends_no_token)
+     a_process_that_is_not_registered_sends_no_token, a_reaction_keeps_its_token_while_blueprint_is_down)
