@@ -10,6 +10,7 @@ chassis_test(NAME fuse-decide-random KIND unit SOURCES decide_random_test.c LIBS
 chassis_test(NAME fuse-shadow KIND unit SOURCES shadow_test.c LIBS draft_fuse_control_plane)
 chassis_test(NAME fuse-overlap KIND unit SOURCES overlap_test.c LIBS draft_fuse_control_plane)
 chassis_test(NAME fuse-guards KIND unit SOURCES guards_test.c LIBS draft_fuse_control_plane)
+chassis_test(NAME fuse-guards-random KIND unit SOURCES guards_random_test.c LIBS draft_fuse_control_plane)
 chassis_test(NAME fuse-footprint KIND unit SOURCES footprint_test.c LIBS draft_fuse_control_plane)
 
 # RE2 (which libgrpc-dev brings) has the last word about regular expressions.

@@ -21,6 +21,7 @@
 #define HEADER            "'header_matches':[{'name':'x-a','value':{'exact':'1'}}]"
 #define QUERY             "'query_matches':[{'name':'a','value':{'exact':'1'}}]"
 #define PUBLIC            ",'public':true"
+#define FIRST             ",'priority':242"
 #define JSON              "'prefix':'/a.v1.Shop/'"
 #define GRPC              "'grpc_match_options':{'service':'a.v1.Shop'}"
 #define COPY(header)      TO("s") ",'external_auth':{'service':'a','response_headers':['" header "']}"
@@ -29,7 +30,7 @@
 #define RATE(fields)      TO("s") ",'rate_limit':{" fields "}"
 #define REMOVE(header)    ",'request_headers':{'remove':['" header "']}"
 
-/* Puts the route, or deletes it for NULL. Returns the first warning of that change, or "". */
+/* Puts the route, or deletes it for NULL. Returns the warnings of that change, or "". */
 static const char *change(struct fuse_model *model, const char *name, const char *fields)
 {
     struct fuse_problems *problems = test_alloc(sizeof *problems);
@@ -43,13 +44,17 @@ static const char *change(struct fuse_model *model, const char *name, const char
     } else {
         fuse_model_delete_route(model, name, version);
     }
-    return problems->items[0].text;
+    const char *said = "";
+    for (unsigned i = 0; i < problems->n; i++) {
+        said = test_printf("%s%s\n", said, problems->items[i].text);
+    }
+    return said;
 }
 
 static void a_way_around_is_named_in_either_order(void **state)
 {
     static const struct {
-        const char *guarded, *open, *said; /* NULL = nothing */
+        const char *guarded, *open, *said; /* NULL = nothing of that guard */
     } rows[] = {
         {ROUTE(ADMIN "," POST, AUTH), OPEN, "external_auth of route 'g' can be avoided"},
         {ROUTE(POST, LIMIT), AUTH, "rate_limit of route 'g' can be avoided: with another method"},
@@ -64,7 +69,7 @@ static void a_way_around_is_named_in_either_order(void **state)
         {ROUTE("'host':'a.b.c'", AUTH), ROUTE("'host':'*.c'", OPEN), "with another host"},
         {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN AS("/")), "with another path"},
         {ROUTE(ADMIN, AUTH), OPEN AS("/admin"), "with another path"},
-        {AUTH, ROUTE(PUB, OPEN AS("/")), "with another path"},
+        {AUTH, ROUTE(PUB, OPEN AS("/")), "both routes"},
         {ROUTE(ADMIN, AUTH AS("/v1")), OPEN, "with another path"},
         {ROUTE(ADMIN, AUTH), ROUTE("'prefix':'/p/'", OPEN ",'prefix_rewrite':'/'"), "another path"},
         {ROUTE(ADMIN, AUTH), "'prefix_rewrite':'/admin/'," OPEN, "with another path"},
@@ -79,14 +84,14 @@ static void a_way_around_is_named_in_either_order(void **state)
         {ROUTE(ADMIN, AUTH AS("/")), ROUTE("'regex':'.*[.]png'", OPEN), "another"},
         {ROUTE("'regex':'/a/[0-9]+'", AUTH), ROUTE(PUB, OPEN ",'rewrite':{'path':'/a/1'}"), "path"},
         {ROUTE("'regex':'/a/[0-9]+'", AUTH), ROUTE(PUB, OPEN ",'rewrite':{'path':'/a/x'}"), NULL},
-        {ROUTE("'regex':'.*'", AUTH), ROUTE(PUB, OPEN ",'rewrite':{'path':'/'}"), "another path"},
+        {ROUTE("'regex':'.*'", AUTH), ROUTE(PUB, OPEN ",'rewrite':{'path':'/'}"), "both routes"},
         {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN AS("/administer")), NULL},
         {ROUTE("'path':'/admin'", AUTH), ROUTE(PUB, OPEN AS("/admin/x")), NULL},
-        {ROUTE(ADMIN, AUTH AS("/")), ROUTE("'path_prefix':'/admin/pub'", OPEN AS("/pub")), NULL},
+        {ROUTE(ADMIN, AUTH AS("/")), ROUTE("'path_prefix':'/admin/pub'", OPEN AS("/pub")), "both"},
         {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN AS("/static")), NULL},
         {ROUTE(ADMIN, AUTH), ROUTE(PUB, OPEN AS("/adm")), NULL},
         {ROUTE(ADMIN, AUTH), ROUTE(PUB, TO("other") AS("/")), NULL},
-        {AUTH, ROUTE(PUB, OPEN AS("/static")), NULL},
+        {AUTH, ROUTE(PUB, OPEN AS("/static") PUBLIC), NULL},
         {ROUTE(ADMIN, AUTH AS("/v1/admin")), OPEN AS("/v1"), NULL},
         {ROUTE(ADMIN, AUTH), OPEN, NULL},
         {ROUTE(ADMIN "," POST, AUTH), TO("other"), NULL},
@@ -94,21 +99,30 @@ static void a_way_around_is_named_in_either_order(void **state)
         {ROUTE(ADMIN "," POST, AUTH), "'respond':{'status':403}", NULL},
         {ROUTE(ADMIN "," POST, AUTH), ROUTE(POST, OPEN), NULL},
         {ROUTE(ADMIN "," POST, AUTH), ROUTE("'prefix':'/administer'", OPEN), NULL},
-        {ROUTE(POST, AUTH), ROUTE("'prefix':'/public'", OPEN), NULL},
-        {AUTH, ROUTE("'methods':['GET']", OPEN), NULL},
+        {ROUTE(POST, AUTH), ROUTE(PUB, OPEN), "with a path that both routes match"},
+        {ROUTE(POST, AUTH), ROUTE(PUB, OPEN PUBLIC), NULL},
+        {AUTH, ROUTE("'methods':['GET']", OPEN), "both routes"},
+        {ROUTE(POST, AUTH), ROUTE("'methods':['GET']", OPEN), NULL},
+        {ROUTE(ADMIN, AUTH), OPEN FIRST, "both routes"},
+        {ROUTE(ADMIN, AUTH), ROUTE("'regex':'/admin'", OPEN FIRST), "both routes"},
+        {ROUTE(ADMIN, AUTH), ROUTE("'regex':'/admin'", OPEN), NULL},
+        {ROUTE(ADMIN, AUTH), ROUTE("'regex':'/administer/[^/]+'", OPEN FIRST), NULL},
+        {ROUTE("'path_prefix':'/admin/x'", AUTH), ROUTE("'regex':'/admin'", OPEN FIRST), NULL},
+        {ROUTE("'regex':'/admin/.*'", AUTH), OPEN, "both routes"},
+        {ROUTE("'path_prefix':'/a.v1.Shop'", AUTH), ROUTE(JSON, OPEN), "both routes"},
         {AUTH, ROUTE("'host':'a.b'", OPEN), "with another host"},
         {ROUTE("'host':'a'," ADMIN, AUTH), ROUTE("'host':'www.a'", OPEN), "'o' of host 'www.a'"},
         {ROUTE("'host':'a'," ADMIN, AUTH), ROUTE("'host':'www.a'," PUB, OPEN), NULL},
         {ROUTE("'host':'a'," ADMIN, AUTH), ROUTE("'host':'www.a'", OPEN PUBLIC), NULL},
         {ROUTE(POST, AUTH) ",'groups':['a']", OPEN ",'groups':['b']", "listener or node group"},
         {ROUTE(ADMIN, AUTH) ",'listeners':['a']", OPEN, "with another listener"},
-        {AUTH ",'listeners':['a']", ROUTE(PUB, OPEN), NULL},
+        {AUTH ",'listeners':['a']", ROUTE(PUB, OPEN), "both routes"},
         {AUTH, OPEN ",'listeners':['draft.local']", NULL},
         {ROUTE("'path':'/admin'", AUTH), OPEN, "with a final '/'"},
         {ROUTE("'prefix':'/admin/'", AUTH), OPEN, "with a final '/'"},
         {ROUTE("'path':'/admin'", AUTH), ROUTE(PUB, OPEN), NULL},
         {ROUTE(ADMIN, AUTH), ROUTE(JSON, OPEN), "of an RPC method"},
-        {AUTH, ROUTE(JSON, OPEN), "of an RPC method"},
+        {AUTH, ROUTE(JSON, OPEN), "both routes"},
         {ROUTE(JSON, AUTH), ROUTE(PUB, OPEN), "of an RPC method"},
         {ROUTE(JSON, AUTH), ROUTE("'prefix':'/a.v1.Other/'", OPEN), NULL},
         {ROUTE(ADMIN, AUTH), ROUTE("'prefix':'/favicon.ico'", OPEN), NULL},
@@ -135,7 +149,8 @@ static void a_way_around_is_named_in_either_order(void **state)
         const char *names[] = {"g", "o"}, *fields[] = {rows[i / 2].guarded, rows[i / 2].open};
         assert_string_equal(change(model, names[i % 2], fields[i % 2]), "");
         const char *said = change(model, names[1 - i % 2], fields[1 - i % 2]);
-        if (rows[i / 2].said != NULL ? strstr(said, rows[i / 2].said) == NULL : *said != '\0') {
+        if (rows[i / 2].said != NULL ? strstr(said, rows[i / 2].said) == NULL
+                                     : strstr(said, "of route 'g'") != NULL) {
             fail_msg("row %zu, order %zu: '%s'", i / 2, i % 2, said);
         }
         fuse_model_free(model);
@@ -214,7 +229,7 @@ static void a_rewrite_may_lead_to_an_exception(void **state)
 {
     struct fuse_model *model = fuse_model_new();
     change(model, "g", ROUTE(ADMIN, AUTH));
-    change(model, "exception", ROUTE("'path_prefix':'/admin/css'", OPEN));
+    change(model, "exception", ROUTE("'path_prefix':'/admin/css'", OPEN PUBLIC));
     assert_string_equal(change(model, "o", ROUTE(PUB, OPEN AS("/admin/css"))), "");
     assert_contains(change(model, "exception", NULL), "with another path");
     fuse_model_free(model);
@@ -249,6 +264,31 @@ static void every_path_of_a_method_is_named(void **state)
     change(model, "one-method", ROUTE("'path':'/a.v1.Shop/List'", "'respond':{'status':403}"));
     assert_string_equal(list_named_routes(model, guarded), " my-shop-a.v1.Shop.List-2");
     assert_contains(change(model, "one-method", NULL), "by route 'grpc'");
+    fuse_model_free(model);
+}
+
+static void a_guard_by_hand_names_the_bindings_of_its_handlers(void **state)
+{
+    struct fuse_model *model = fuse_model_new();
+    change(model, "s-a.v1.Shop.Add-1", ROUTE("'regex':'/v1/shop'," POST, OPEN FIRST));
+    change(model, "s-a.v1.Shop.Add-2", ROUTE("'regex':'/v2/add'," POST, OPEN FIRST));
+    change(model, "s-a.v1.Shop.Get-1",
+           ROUTE("'regex':'/v1/shop/[^/]+','methods':['GET']", OPEN FIRST));
+    change(model, "s-a.v1.Shop.Ping-1", ROUTE("'regex':'/v1/shopping'," POST, OPEN FIRST));
+    static const struct {
+        const char *guarded, *named;
+    } rows[] = {
+        {ROUTE("'path_prefix':'/v1/shop'", AUTH),
+         " s-a.v1.Shop.Add-1 s-a.v1.Shop.Add-2 s-a.v1.Shop.Get-1"},
+        {ROUTE("'path_prefix':'/v1/shop'," POST, AUTH), " s-a.v1.Shop.Add-1 s-a.v1.Shop.Add-2"},
+        {ROUTE("'path':'/v1/shop/7'", AUTH), " s-a.v1.Shop.Get-1"},
+        {ROUTE("'path_prefix':'/v1/shop'", AUTH) ",'priority':999", " s-a.v1.Shop.Add-2"},
+        {ROUTE("'regex':'/a.v1.Shop/G.*'", AUTH), " s-a.v1.Shop.Get-1"},
+    };
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        change(model, "g", rows[i].guarded);
+        assert_string_equal(list_named_routes(model, "g"), rows[i].named);
+    }
     fuse_model_free(model);
 }
 
@@ -347,6 +387,7 @@ int main(void)
         cmocka_unit_test(a_rewritten_path_can_be_closed),
         cmocka_unit_test(a_rewrite_may_lead_to_an_exception),
         cmocka_unit_test(every_path_of_a_method_is_named),
+        cmocka_unit_test(a_guard_by_hand_names_the_bindings_of_its_handlers),
         cmocka_unit_test(a_path_in_the_wrong_case_does_not_reach_the_guarded_target),
         cmocka_unit_test(what_cannot_be_used_of_a_match_is_widened),
     };

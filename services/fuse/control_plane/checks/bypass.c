@@ -13,7 +13,7 @@
 #include "fuse/control_plane/checks/shadow.h"
 #include "fuse/control_plane/checks/weaker.h"
 
-enum { WARNINGS_MAX = 32 };
+enum { WARNINGS_MAX = 32, BINDINGS_MISSING_MAX = 4 };
 
 /* The model with one route replaced. */
 struct search {
@@ -37,14 +37,27 @@ static bool has_guard(const struct fuse_route *route)
     return fuse_route_has_access_control(route) || route->filters->rate_limit.requests != 0;
 }
 
+/* True if `a` matches either all paths of `b` or none. */
+static bool is_all_or_none(const struct fuse_route *a, const struct fuse_route *b)
+{
+    return a->path_kind == FUSE_PATH_PREFIX &&
+           (fuse_path_is_literal(b) || fuse_path_beginning(b).len > strlen(a->path));
+}
+
 static bool paths_meet(const struct fuse_route *a, const struct fuse_route *b)
 {
     if (a->path_kind == FUSE_PATH_EXACT || b->path_kind == FUSE_PATH_EXACT ||
-        (a->path_kind == FUSE_PATH_PREFIX && b->path_kind == FUSE_PATH_PREFIX)) {
+        (a->path_kind == FUSE_PATH_PREFIX && b->path_kind == FUSE_PATH_PREFIX) ||
+        is_all_or_none(a, b) || is_all_or_none(b, a)) {
         return fuse_path_covers(a, b) || fuse_path_covers(b, a);
     }
     return chassis_view_starts_with(fuse_path_beginning(a), fuse_path_beginning(b)) ||
            chassis_view_starts_with(fuse_path_beginning(b), fuse_path_beginning(a));
+}
+
+static bool methods_meet(const struct fuse_route *a, const struct fuse_route *b)
+{
+    return fuse_lists_meet(a->methods, a->n_methods, b->methods, b->n_methods);
 }
 
 /* True if `o` lacks a guard of `g`, and leads to the same target. */
@@ -59,8 +72,14 @@ static bool share_a_place(const struct fuse_route *a, const struct fuse_route *b
            fuse_share_a_listener(a, b);
 }
 
-/* What a client changes to get from `guarded` to `open`; NULL = it has no such choice. An open route for
- * a narrower path of the same host is an exception that its author has spelled out. */
+/* A service tells its bindings apart as the proxy does, so two that overlap lead to two methods. */
+static bool are_both_bindings(const struct fuse_route *a, const struct fuse_route *b)
+{
+    char method[FUSE_METHOD_PATH_SIZE];
+    return fuse_methods_find_bound(a, method) && fuse_methods_find_bound(b, method);
+}
+
+/* What a client sends to get to `open` instead of `guarded`; NULL = it has no such choice. */
 static const char *choice_of(const struct fuse_entry *guarded, const struct fuse_entry *open)
 {
     const struct fuse_route *g = guarded->route, *o = open->route;
@@ -76,10 +95,11 @@ static const char *choice_of(const struct fuse_entry *guarded, const struct fuse
     bool guard_first = fuse_order(guarded, open) < 0;
     unsigned unmet = guard_first ? fuse_conditions_unmet(g, o)
                                  : fuse_conditions_unmet(o, g) & ~(unsigned)FUSE_BY_METHOD;
-    return (unmet & FUSE_BY_QUERY) != 0    ? "another query string"
-           : (unmet & FUSE_BY_HEADER) != 0 ? "other headers"
-           : unmet != 0                    ? "another method"
-                                           : NULL;
+    return (unmet & FUSE_BY_QUERY) != 0             ? "another query string"
+           : (unmet & FUSE_BY_HEADER) != 0          ? "other headers"
+           : unmet != 0                             ? "another method"
+           : guard_first || are_both_bindings(g, o) ? NULL
+                                                    : "a path that both routes match";
 }
 
 /* True if `barrier` takes every request for the paths of `guarded` before `open` can. */
@@ -227,17 +247,14 @@ static const struct fuse_entry *barrier_of(struct search *s, const struct fuse_e
 }
 
 /* The target gets the same paths from `part` of the guarded route and from `way`, a part of the open one.
- * If that is not all of the guarded route, either of them may be an exception to it. */
+ * If that is not all of the guarded route, a public route may have taken that part out of it. */
 static bool is_way_around(struct search *s, const struct fuse_entry *guarded,
                           const struct fuse_entry *part, const struct fuse_entry *open,
                           const struct fuse_entry *way)
 {
     const struct fuse_route *g = guarded->route, *o = open->route;
     bool partly = !fuse_path_covers(part->route, g);
-    if (!paths_meet(g, part->route) || !paths_meet(o, way->route) ||
-        chassis_view_eq(fuse_path_beginning(part->route), fuse_path_beginning(way->route)) ||
-        (partly && strcmp(g->host, o->host) == 0 && fuse_path_covers(g, o) &&
-         fuse_order(open, guarded) < 0)) {
+    if (!paths_meet(g, part->route) || !paths_meet(o, way->route)) {
         return false;
     }
     if (s->only_path != NULL &&
@@ -248,7 +265,8 @@ static bool is_way_around(struct search *s, const struct fuse_entry *guarded,
         return false;
     }
     const struct fuse_entry *exception = partly ? barrier_of(s, part, guarded) : NULL;
-    return (exception == NULL || !is_open_beside(exception->route, g)) &&
+    return (exception == NULL || !exception->route->is_public ||
+            !is_open_beside(exception->route, g)) &&
            barrier_of(s, way, open) == NULL;
 }
 
@@ -300,9 +318,27 @@ static bool leads_by_slash(struct search *s, const struct fuse_route *g,
     return leads;
 }
 
+/* True if `g` matches requests of another binding of the method that `o` is a binding of. They are numbered
+ * from 1, but some may have been deleted. */
+static bool meets_other_binding(const struct search *s, const struct fuse_route *g,
+                                const struct fuse_route *o)
+{
+    int stem = (int)(strrchr(o->name, '-') - o->name);
+    for (unsigned n = 1, n_missing = 0; n_missing < BINDINGS_MISSING_MAX; n++) {
+        char name[FUSE_NAME_MAX + 16];
+        snprintf(name, sizeof name, "%.*s-%u", stem, o->name, n);
+        const struct fuse_entry *other = fuse_model_route(s->model, name);
+        const struct fuse_route *b = other != NULL ? other->route : NULL;
+        n_missing += b == NULL;
+        if (b != NULL && strcmp(name, o->name) != 0 && paths_meet(g, b) && methods_meet(g, b)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* True if `open` has another path of a method that `g` guards. A route that is neither for RPC paths nor
- * a known binding may be the binding of any method. A service declares such routes by itself, so they are
- * no exceptions to a wider guard. */
+ * a known binding may be the binding of any method. */
 static bool leads_by_method(struct search *s, const struct fuse_route *g,
                             const struct fuse_entry *open)
 {
@@ -316,8 +352,8 @@ static bool leads_by_method(struct search *s, const struct fuse_route *g,
     const struct fuse_route *way = g_is_bound && !o_is_bound ? &method : o;
     bool is_same = g_is_bound && o_is_bound ? strcmp(of_g, of_o) == 0
                    : g_is_bound             ? fuse_path_covers(o, &method)
-                   : o_is_bound             ? fuse_path_covers(g, g_is_rpc ? &method : o)
-                                            : g_is_rpc != o_is_rpc;
+                   : o_is_bound ? fuse_path_covers(g, &method) || meets_other_binding(s, g, o)
+                                : g_is_rpc != o_is_rpc;
     return is_same && concerns(s, g, open, way) && is_unbarred(s, way, open);
 }
 
@@ -340,7 +376,7 @@ static const char *find_way_by_path(struct search *s, const struct fuse_entry *g
     return leads_by_slash(s, g, open) ? "a final '/' more or less" : NULL;
 }
 
-/* An open route for other methods of the same path is an exception that its author has spelled out. */
+/* A route for other HTTP methods than the guarded ones leads to other handlers. */
 static const char *find_way(struct search *s, const struct fuse_entry *guarded,
                             const struct fuse_entry *open)
 {
@@ -348,9 +384,7 @@ static const char *find_way(struct search *s, const struct fuse_entry *guarded,
     if (o->is_public || fuse_weaker_list_fields(o, g) == NULL) {
         return NULL;
     }
-    const char *way = fuse_lists_meet(g->methods, g->n_methods, o->methods, o->n_methods)
-                          ? find_way_by_path(s, guarded, open)
-                          : NULL;
+    const char *way = methods_meet(g, o) ? find_way_by_path(s, guarded, open) : NULL;
     return way == NULL && leads_by_method(s, g, open) ? "another path of an RPC method" : way;
 }
 
@@ -501,9 +535,7 @@ static bool check_uncovered(const struct fuse_vhost *vhost, void *data)
         bool is_behind = is_same_host ? fuse_order(s->old, open) < 0
                                       : g->gateway_api || o->gateway_api || s->old_host_ends;
         if (open == s->old || !is_behind || !is_open_beside(o, g) || !paths_meet(g, o) ||
-            !share_a_place(g, o) ||
-            !fuse_lists_meet(g->methods, g->n_methods, o->methods, o->n_methods) ||
-            barrier_of(s, s->old, open) != NULL) {
+            !share_a_place(g, o) || !methods_meet(g, o) || barrier_of(s, s->old, open) != NULL) {
             continue;
         }
         struct chassis_buf text = {0};

@@ -1,8 +1,8 @@
 /* Finds guards that a client can avoid. A guard is an authorization server, a list of addresses or a rate
  * limit. It belongs to its target: it can be avoided if an open route, which lacks it or has a weaker one,
  * leads to the same handler there.
- * The client chooses between the two routes by its method, a header, a query parameter, its
- * host or the listener. Or it sends another path: one that a rewrite in either route makes the same, one
+ * The open route comes first, or the client chooses between the two by its method, a header, a query parameter,
+ * its host or the listener. Or it sends another path: one that a rewrite in either route makes the same, one
  * with a final "/" more or less, or another path of the same RPC method (methods.h).
  *
  * A route that is marked as public is no such way, and neither is one for local programs only.

@@ -126,13 +126,19 @@ bool fuse_lists_meet(const char *const *a, unsigned n_a, const char *const *b, u
 static bool has_boundary(const struct fuse_route *b, struct chassis_view known, size_t len)
 {
     return known.len > len ? known.data[len] == '/'
-                           : b->path_kind == FUSE_PATH_EXACT || fuse_route_needs_boundary(b);
+                           : fuse_path_is_literal(b) || fuse_route_needs_boundary(b);
 }
 
 struct chassis_view fuse_path_beginning(const struct fuse_route *route)
 {
     return route->path_kind == FUSE_PATH_REGEX ? fuse_pattern_beginning(route->path)
                                                : chassis_view_str(route->path);
+}
+
+bool fuse_path_is_literal(const struct fuse_route *route)
+{
+    return route->path_kind != FUSE_PATH_PREFIX &&
+           route->path[fuse_path_beginning(route).len] == '\0';
 }
 
 bool fuse_path_covers(const struct fuse_route *a, const struct fuse_route *b)

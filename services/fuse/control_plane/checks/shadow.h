@@ -13,6 +13,8 @@
 bool fuse_host_covers(const char *a, const char *b);
 /* The text with which all paths of the route begin. */
 struct chassis_view fuse_path_beginning(const struct fuse_route *route);
+/* True if the route matches that text and no other path. */
+bool fuse_path_is_literal(const struct fuse_route *route);
 /* True if `a` matches every path that `b` matches. */
 bool fuse_path_covers(const struct fuse_route *a, const struct fuse_route *b);
 /* True if `a` is in every group and on every listener of `b`. */
