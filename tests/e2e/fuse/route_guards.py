@@ -152,6 +152,10 @@ def a_guard_belongs_to_its_target(running):
         return sorted(re.findall(r"can be avoided: .* by route '([^']*)'", text))
     wait_for("its routes", lambda: all(name in routes("list").out for name in (binding, *others)))
     office = ["192.0.2.0/24"]
+    said = [routes("add", "adm", "--path-prefix=/catalog", "--service=catalog", f"--allow={office[0]}").err,
+            routes("get", "adm").err, routes("explain", "/catalog").out]
+    check(all(binding in list_named(text) for text in said), f"a binding that comes first is named {said}")
+    routes("delete", "adm")
     check(list_named(change(binding, allow_addresses=office)) == sorted(others)
           == list_named(routes("explain", "/catalog").out), "a guard on a binding names the other paths")
     www = routes("add", "www", "--host=www.a.test", "--service=catalog").err
@@ -166,11 +170,47 @@ def a_guard_belongs_to_its_target(running):
     check(list_named(routes("explain", "/catalog").out) == others[:1], "a start keeps that mark")
     guide = Path(__file__).resolve().parents[3].joinpath("docs/guide/routes.md").read_text()
     program = re.search(r"\| jq '(.*?)'", guide, re.S)[1]
-    routes("add", "-f", "-", stdin=run(["jq", program], routes("list", "-o", "json").out).out)
+    guarded = run(["jq", program], routes("list", "-o", "json").out).out
+    for words in (["--dry-run"], []):
+        said = routes("add", "-f", "-", *words, stdin=guarded).err
+        check(not list_named(said), f"the routes of one file do not warn of each other {words} {said}")
     door.add()
     got = [door.ask("/catalog").status, door.ask("/shop.catalog.v1.CatalogService/Browse", "POST").status]
     check(got == [403, 403] and not list_named(routes("explain", "/catalog").out),
           f"the guide's command guards the whole service: {got}")
+
+
+def warnings_describe_the_state_after_a_file(running):
+    fuse = running.member("fuse", running.cluster(1))
+    guard = {"allow_addresses": ["10.0.0.0/8"]}
+
+    def route(name, path="/", methods=(), **fields):
+        return {"name": name, "match": {"path_prefix": path, "methods": methods},
+                "targets": [{"host": "127.0.0.1", "port": 9}], **fields}
+
+    def add(*routes, words=()):
+        said = dctl_ok(fuse.address, "routes", "add", "-f", "-", "--timeout", "60s", *words,
+                       stdin=json.dumps(routes))
+        return said.out + said.err
+    admin, css, rest = route("admin", "/admin", **guard), route("css", "/admin/css"), route("rest")
+    check("by route 'css'" in add(css, admin, rest), "a way that stays open is named")
+    check("by route 'css'" in add(admin, css, words=["--dry-run"]), "in a dry run too")
+    check("avoided" not in add(admin, {**css, "public": True}, words=["-o", "json"]), "a closed one is not")
+
+    users = route("admin", "/admin/users", **guard)
+    uncovered = "has guarded now reach the same target by route 'rest'"
+    check(uncovered in add(users, rest), "a guard that becomes narrower names the route behind it")
+    add(admin)
+    check(uncovered not in add(users, {**rest, **guard}), "unless the file guards that route")
+    add(admin, rest)
+    check(uncovered not in add(users, {**admin, "name": "between"}), "or puts another before it")
+
+    writes, between = route("admin", "/admin", ["POST"], **guard), {**admin, "name": "between"}
+    moved, freed = route("between", "/x", **guard), "route 'admin' can be avoided: with another method"
+    add(writes)
+    check(freed in add(moved, route("y", "/y")), "a way between two other routes is named")
+    add(between)
+    check(freed not in add(moved, {**between, "name": "next"}), "unless the file closes it again")
 
 
 def likely_slips_get_a_warning(running):
@@ -210,4 +250,4 @@ def likely_slips_get_a_warning(running):
 if __name__ == "__main__":
     main(an_invalid_record_keeps_its_requests_out, likely_slips_get_a_warning,
          a_way_around_a_guard_is_named_and_a_long_query_is_none, a_guard_belongs_to_its_target,
-         an_idle_connection_gets_the_new_routes)
+         warnings_describe_the_state_after_a_file, an_idle_connection_gets_the_new_routes)

@@ -1,9 +1,19 @@
 /* dctl routes add, validate: from files and options to Fuse. */
 #include "cli/connect.h"
 #include "route_await.h"
+#include "route_batch.h"
 
 typedef Core__ControlPlane__Networking__V1__AddRouteRequest add_request;
-typedef Core__ControlPlane__Networking__V1__AddRouteResponse add_response;
+
+/* What has become of the routes of one command. */
+struct batch {
+    struct dctl_routes routes;
+    struct dctl_node *list; /* for json and yaml */
+    struct dctl_added_route *added;
+    size_t n_added;
+    struct dctl_guarded_routes guarded;
+    bool omits_warnings;
+};
 
 static const char *name_of(const route_message *route)
 {
@@ -11,14 +21,11 @@ static const char *name_of(const route_message *route)
 }
 
 /* A row for json and yaml, lines for people. */
-static void show_added(struct dctl *d, struct dctl_node *list, const add_response *res)
+static void show_problems(struct dctl *d, struct dctl_node *list, const add_response *res)
 {
-    bool ok = res->code == CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK;
+    bool ok = dctl_route_is_accepted(res);
     const char *name = res->name;
     if (d->format == DCTL_TABLE) {
-        if (ok) {
-            dctl_printf(d->out, "%s  version %llu\n", name, (unsigned long long)res->version);
-        }
         for (size_t i = 0; i < res->n_problems; i++) {
             dctl_printf(d->err, "dctl: route '%s': %s: %s\n", name, ok ? "warning" : "error",
                         res->problems[i]);
@@ -57,8 +64,7 @@ static int refuse_old_fuse(struct dctl *d, const struct dctl_routes *routes,
         name_of(route));
 }
 
-static int add_one(struct dctl *d, route_message *route, bool more, struct dctl_node *list,
-                   struct dctl_guarded_routes *guarded)
+static int add_one(struct dctl *d, route_message *route, bool more, struct batch *b)
 {
     struct chassis_error err = {0};
     add_request req = CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
@@ -77,19 +83,22 @@ static int add_one(struct dctl *d, route_message *route, bool more, struct dctl_
         return dctl_fail(d, &err);
     }
     res->name = res->name[0] != '\0' ? res->name : (char *)(uintptr_t)name_of(route);
-    show_added(d, list, res);
-    if (res->code != CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK) {
+    b->added[b->n_added++] = (struct dctl_added_route){route, before, res};
+    if (!dctl_route_is_accepted(res)) {
         return DCTL_FAILED;
+    }
+    if (d->format == DCTL_TABLE) {
+        dctl_printf(d->out, "%s  version %llu\n", res->name, (unsigned long long)res->version);
     }
     dctl_warn_of_dropped_guards(d, before, route);
     if (dctl_route_has_guard(d, route)) {
-        guarded->items[guarded->n++] = (struct dctl_awaited_route){res->name, res->version};
+        b->guarded.items[b->guarded.n++] = (struct dctl_awaited_route){res->name, res->version};
     }
     return DCTL_OK;
 }
 
 /* Validates a route at Fuse. With `diff`, also shows what would change. */
-static int try_one(struct dctl *d, route_message *route, bool diff, struct dctl_node *list)
+static int try_one(struct dctl *d, route_message *route, bool diff, struct batch *b)
 {
     struct chassis_error err = {0};
     Draft__Routing__V1__ValidateRequest req = DRAFT__ROUTING__V1__VALIDATE_REQUEST__INIT;
@@ -116,9 +125,10 @@ static int try_one(struct dctl *d, route_message *route, bool diff, struct dctl_
         chassis_error_wrap(&err, "route '%s'", name_of(route));
         return dctl_fail(d, &err);
     }
+    b->omits_warnings |= dctl_remove_outdated_warnings(d, &b->routes, res);
     bool refused = dctl_print_problems(d, name_of(route), res->problems, res->n_problems);
     if (d->format != DCTL_TABLE) {
-        struct dctl_node *row = dctl_add(list, NULL, dctl_message_node(&d->arena, res));
+        struct dctl_node *row = dctl_add(b->list, NULL, dctl_message_node(&d->arena, res));
         dctl_add_text(&d->arena, row, "name", route->name);
         dctl_add_bool(&d->arena, row, "accepted", !refused);
         if (diff) {
@@ -140,6 +150,21 @@ static int try_one(struct dctl *d, route_message *route, bool diff, struct dctl_
     return refused ? DCTL_FAILED : DCTL_OK;
 }
 
+static void show_batch(struct dctl *d, const struct batch *b)
+{
+    dctl_refresh_warnings(d, b->added, b->n_added);
+    for (size_t i = 0; i < b->n_added; i++) {
+        show_problems(d, b->list, b->added[i].answer);
+    }
+    if (b->omits_warnings) {
+        dctl_printf(d->err, "dctl: warning: the changed routes of this file are compared with each "
+                            "other only when they are added\n");
+    }
+    if (d->format != DCTL_TABLE && b->list->first != NULL) {
+        dctl_print(d, b->list, NULL);
+    }
+}
+
 static int for_each(struct dctl *d, const char *name, bool validate, struct chassis_error *err)
 {
     struct dctl_routes routes = {0};
@@ -152,21 +177,21 @@ static int for_each(struct dctl *d, const char *name, bool validate, struct chas
         refuse_old_fuse(d, &routes, err) != 0) {
         return err->code;
     }
-    struct dctl_node *list = dctl_list(&d->arena);
-    struct dctl_guarded_routes guarded = {
-        .items = chassis_arena_alloc(&d->arena, (routes.n + 1) * sizeof *guarded.items)};
+    struct batch b = {.routes = routes,
+                      .list = dctl_list(&d->arena),
+                      .added = chassis_arena_alloc(&d->arena, (routes.n + 1) * sizeof *b.added),
+                      .guarded.items =
+                          chassis_arena_alloc(&d->arena, (routes.n + 1) * sizeof *b.guarded.items)};
     for (size_t i = 0; i < routes.n; i++) {
-        int one = validate || diff ? try_one(d, routes.items[i], diff, list)
-                                   : add_one(d, routes.items[i], i + 1 < routes.n, list, &guarded);
+        int one = validate || diff ? try_one(d, routes.items[i], diff, &b)
+                                   : add_one(d, routes.items[i], i + 1 < routes.n, &b);
         code = one > code ? one : code;
         if (one == DCTL_UNAVAILABLE) {
             break; /* the remaining routes would fail too */
         }
     }
-    if (d->format != DCTL_TABLE && list->first != NULL) {
-        dctl_print(d, list, NULL);
-    }
-    int confirmed = dctl_confirm_guards(d, &guarded);
+    show_batch(d, &b);
+    int confirmed = dctl_confirm_guards(d, &b.guarded);
     return confirmed > code ? confirmed : code;
 }
 
