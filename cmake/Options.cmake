@@ -72,6 +72,10 @@ endif()
 if(DRAFT_WERROR)
     target_compile_options(draft_options INTERFACE -Werror)
 endif()
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_FLAGS MATCHES "-O[1g]" AND NOT DRAFT_SANITIZE)
+    # Below -O2, gcc does not see that a blocking call which succeeds has set its response.
+    target_compile_options(draft_options INTERFACE -Wno-maybe-uninitialized)
+endif()
 if(CMAKE_C_COMPILER_ID STREQUAL "Clang")
     # clang minds protobuf-c's casts and last enumerators, gcc (all other presets) those of ours only
     target_compile_options(draft_options INTERFACE -Wthread-safety -Wno-cast-qual -Wno-switch-enum)
