@@ -226,7 +226,7 @@ int stage_settings(struct chassis *c, struct chassis_error *err)
 {
     struct runtime_validation *v = &c->validation;
     int rc = 0;
-    rpc_lines = c->settings.client_lines ? &http_lines : NULL;
+    rpc_lines = c->settings.client_lines ? http_lines_prepare() : NULL;
     for (unsigned i = 0; rc == 0 && i < v->n_validators; i++) {
         rc = run_at_start(c, &v->validators[i], err);
     }

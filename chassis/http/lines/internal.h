@@ -22,7 +22,6 @@ struct rpc_line_pool {
     uint32_t keepalive_ms;
     void (*on_loss)(void *data);
     void *data;
-    struct chassis_counter *calls;
 
     struct chassis_timer timer; /* on the clients' queue; it alone uses the next two */
     struct net_tls_context tls; /* its `files` are NULL for plaintext */

@@ -12,6 +12,8 @@
 #include "os/blocked.h"
 #include "os/os.h"
 
+static struct chassis_counter *_Atomic calls_total;
+
 enum { SET_LINES_MAX = 32 };
 
 static struct rpc_transport_call *call_of(struct chassis_list *link)
@@ -60,7 +62,7 @@ static struct rpc_transport_call *new_call(struct rpc_line_pool *pool, struct rp
     struct rpc_transport_call *call = chassis_base_alloc(sizeof *call);
     *call = (struct rpc_transport_call){.pool = pool};
     line_add_call(line, call);
-    chassis_counter_add(pool->calls, 1);
+    chassis_counter_add(calls_total, 1);
     return call;
 }
 
@@ -214,3 +216,13 @@ const struct rpc_lines http_lines = {
     .flush = flush_set,
     .wait = wait_for_set,
 };
+
+/* A pool cannot register the counter. It is made under its client's lock, which a scrape takes while it
+ * holds the lock of the metrics. */
+const struct rpc_lines *http_lines_prepare(void)
+{
+    calls_total =
+        chassis_counter("draft_rpc_client_line_calls_total",
+                        "Blocking calls that their callers wrote and read themselves.", NULL, 0);
+    return &http_lines;
+}

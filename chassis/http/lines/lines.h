@@ -13,6 +13,8 @@ enum { HTTP_LINE_VALUE_BYTES = 64 << 10 };
 #define HTTP_LINE_REST_FIELD "draft+rest"
 
 extern const struct rpc_lines http_lines;
+/* Returns the value for `rpc_lines`. Call it before the first line is used, and under no lock. */
+const struct rpc_lines *http_lines_prepare(void);
 
 /* So many callers must find no line within a second before a pool dials its first. Tests set it to 0,
  * which dials at the offer, and then wait until no pool is dialing. */

@@ -3,8 +3,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include <chassis/metrics.h>
-
 #include "base/assert.h"
 #include "base/unix_address.h"
 #include "http/lines/internal.h"
@@ -284,9 +282,6 @@ struct rpc_line_pool *line_pool_new(const struct rpc_line_pool_options *options)
     pool->keepalive_ms = o->keepalive_ms;
     pool->on_loss = options->on_loss;
     pool->data = options->data;
-    pool->calls =
-        chassis_counter("draft_rpc_client_line_calls_total",
-                        "Blocking calls that their callers wrote and read themselves.", NULL, 0);
     pool->tls.files = o->tls != NULL ? chassis_auth_tls_ref(o->tls) : NULL;
     pool->tls.policy = NET_TLS_OF_CALLER;
     pool->tls.server_name = is_address(pool->host) ? NULL : pool->host;

@@ -459,6 +459,24 @@ static void callers_beyond_the_limit_of_lines_use_the_core(void **state)
                     (LINES - 1) * DESCRIPTORS_OF_LINE);
 }
 
+static int64_t open_channel_once(void *data)
+{
+    static bool opened;
+    if (!opened) {
+        rpc_channel_release(rpc_channel_acquire(
+            &(struct rpc_channel_options){.address = "unix:unused", .response_bytes_max = 1024}));
+    }
+    opened = true;
+    return 1;
+}
+
+/* A client opens it under its own lock, for which a scrape may wait. */
+static void a_channel_opens_during_a_scrape(void **state)
+{
+    chassis_gauge_fn("test_channels", "Opened during a scrape.", NULL, 0, open_channel_once, NULL);
+    assert_int_equal(test_metric("test_channels"), 1);
+}
+
 /* No call looks at it. */
 static void an_idle_line_ends_with_its_server(void **state)
 {
@@ -526,6 +544,7 @@ int main(void)
         TEST(an_attempt_of_the_core_keeps_the_connection_that_is_replaced),
         TEST(a_caller_leaves_a_full_line_at_its_deadline),
         TEST(callers_beyond_the_limit_of_lines_use_the_core),
+        TEST(a_channel_opens_during_a_scrape),
         TEST(an_idle_line_ends_with_its_server),
         TEST(a_unix_socket_has_lines),
         TEST(a_rare_caller_dials_no_line),

@@ -19,7 +19,7 @@ __attribute__((constructor)) static void choose_way(void)
 void rig_use_lines(void)
 {
     rig_probes_block = true;
-    rpc_lines = &http_lines;
+    rpc_lines = http_lines_prepare();
     http_lines_misses_min = 0;
 }
 
