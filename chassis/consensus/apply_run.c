@@ -201,10 +201,6 @@ void apply_entry_run(struct chassis_consensus *n, struct chassis_txn *txn, struc
 /* The state machine is ahead of the aborted transaction, and only a start can replay the log. */
 static _Noreturn void commit_failed(struct chassis_consensus *n, struct chassis_error *err)
 {
-    uint64_t free_bytes;
-    if (n->disk->ops->space(n->disk, n->directory, &free_bytes) == 0 && free_bytes < 1 << 20) {
-        err->code = CHASSIS_NO_SPACE; /* LMDB reports a short write as an I/O error */
-    }
     if (err->code == CHASSIS_CORRUPT) {
         chassis_consensus_mark_damaged(n, chassis_error_text(err));
     }

@@ -119,6 +119,12 @@ static int load_checkpoint(struct chassis_consensus *n, struct chassis_error *er
     chassis_log_info(n->log, "filling the store from the checkpoint",
                      chassis_f_u64("index", n->checkpoint_index));
     int rc = checkpoint_verify(n->disk, path, machine_sealed_tables(n->o.machine), NULL, err);
+    if (rc == 0 && n->applier.applied != 0) { /* the disk may have no room for both stores */
+        chassis_store_close(n->store);
+        n->store = NULL;
+        store_drop(n);
+        rc = store_open(n, err);
+    }
     if (rc == 0) {
         rc = apply_install_run(n, path, &h, err);
     }

@@ -114,6 +114,13 @@ void store_close_fresh(struct chassis_consensus *n, struct chassis_store *store)
     (void)remove_files(directory);
 }
 
+bool store_waits_for_room(const struct chassis_consensus *n, int status)
+{
+    enum { SMALL_STORE_BYTES = 1 << 20 }; /* its room is not worth a restart */
+    return status == CHASSIS_NO_SPACE ? n->space.file_bytes <= SMALL_STORE_BYTES
+                                      : status == -ENOSPC || status == -EDQUOT;
+}
+
 /* --- users --------------------------------------------------------------------------------------- */
 
 int store_replace(struct chassis_consensus *n, struct chassis_store *fresh,

@@ -20,6 +20,9 @@ int store_open_fresh(struct chassis_consensus *n, struct chassis_store **ret_sto
 int store_replace(struct chassis_consensus *n, struct chassis_store *fresh,
                   struct chassis_error *err);
 void store_close_fresh(struct chassis_consensus *n, struct chassis_store *store);
+/* Whether an installation that has ended with `status` is tried again. Not if the old store takes room:
+ * the node applies no deletion while it waits, and only a start removes that store first. */
+bool store_waits_for_room(const struct chassis_consensus *n, int status);
 bool store_has_readers(struct chassis_consensus *n); /* this store, or a replaced one */
 void store_fini(struct chassis_consensus *n);
 

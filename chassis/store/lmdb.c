@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include "base/fault.h"
 #include "os/disk.h"
@@ -18,7 +19,7 @@
 #include "store/shrink.h"
 #include "store/store.h"
 
-enum { READERS_KEPT = 32 };
+enum { READERS_KEPT = 32, FULL_DISK_BYTES = 1 << 20 };
 
 /* What a write transaction keeps for each table. */
 struct lmdb_table {
@@ -98,6 +99,16 @@ static int from_lmdb(int rc)
     default:
         return rc > 0 ? -rc : CHASSIS_INTERNAL;
     }
+}
+
+/* For a call that may write pages. LMDB reports a short write, as on a full disk, as EIO. */
+static int from_write(struct chassis_store *store, int rc)
+{
+    int fd;
+    struct statvfs fs;
+    bool is_full = rc == EIO && mdb_env_get_fd(store_of(store)->env.env, &fd) == 0 &&
+                   fstatvfs(fd, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize < FULL_DISK_BYTES;
+    return from_lmdb(is_full ? ENOSPC : rc);
 }
 
 static MDB_val to_val(struct chassis_view view)
@@ -189,12 +200,13 @@ static int lmdb_commit(struct chassis_txn *txn, struct chassis_error *err)
     }
     CHASSIS_ASSERT(t->n_cursors == 0);
     if (CHASSIS_FAULT("store.commit")) {
+        int injected = from_write(txn->store, EIO);
         lmdb_abort(txn);
-        return chassis_error_code(err, -EIO, "commit a transaction");
+        return chassis_error_code(err, injected, "commit a transaction");
     }
-    int rc = mdb_txn_commit(t->txn);
+    int rc = from_write(txn->store, mdb_txn_commit(t->txn));
     free(t);
-    return rc == 0 ? 0 : chassis_error_code(err, from_lmdb(rc), "commit a transaction");
+    return rc == 0 ? 0 : chassis_error_code(err, rc, "commit a transaction");
 }
 
 /* LMDB closes its cursor at the end of the transaction. */
@@ -267,9 +279,9 @@ static int put_with(struct chassis_txn *txn, unsigned table, struct chassis_view
     if (!copied && !path_is_sound(t, table, key, false)) {
         return CHASSIS_CORRUPT;
     }
-    return from_lmdb(held != NULL && flags == 0
-                         ? chassis_lmdb_replace_held(writer, to_val(key), to_val(value))
-                         : chassis_lmdb_put(writer, to_val(key), to_val(value), flags));
+    rc = held != NULL && flags == 0 ? chassis_lmdb_replace_held(writer, to_val(key), to_val(value))
+                                    : chassis_lmdb_put(writer, to_val(key), to_val(value), flags);
+    return rc == 0 ? 0 : from_write(txn->store, rc);
 }
 
 static int lmdb_put(struct chassis_txn *txn, unsigned table, struct chassis_view key,
@@ -298,7 +310,7 @@ static int lmdb_del(struct chassis_txn *txn, unsigned table, struct chassis_view
     }
     t->changes++;
     return path_is_sound(t, table, key, true)
-               ? from_lmdb(chassis_lmdb_del(&t->tables[table].writer, to_val(key)))
+               ? from_write(txn->store, chassis_lmdb_del(&t->tables[table].writer, to_val(key)))
                : CHASSIS_CORRUPT;
 }
 

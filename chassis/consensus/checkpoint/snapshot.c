@@ -1,6 +1,5 @@
 #include "consensus/checkpoint/snapshot.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -15,6 +14,7 @@
 #include "consensus/records.h"
 #include "consensus/space.h"
 #include "consensus/status.h"
+#include "consensus/stores.h"
 #include "journal/damage.h"
 
 enum { DEFAULT_ENTRIES = 100000 };
@@ -494,7 +494,7 @@ static void on_installed(struct chassis_task *task)
     struct snapshot_job *job = chassis_container_of(task, struct snapshot_job, task);
     struct chassis_consensus *n = job->n;
     struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT};
-    if (job->status == CHASSIS_NO_SPACE || job->status == -ENOSPC || job->status == -EDQUOT) {
+    if (store_waits_for_room(n, job->status)) {
         if (job->again.run == NULL) {
             chassis_log_warn(n->log, "a checkpoint waits for room on the disk",
                              chassis_f_err(&job->err));

@@ -461,6 +461,38 @@ def a_full_follower_of_catalyst_beside_a_dead_one(running):
     wait_for("that writes are accepted", lambda: nodes.write() == "", PATIENCE, 0.1)
 
 
+@heavy(FILLS)
+def a_follower_without_room_for_two_stores_catches_up(running):
+    """It has 8 MB of data, and gets a checkpoint of 16 MB."""
+    nodes = Blueprint(running, 3, mib=96, flags=["--raft.checkpoint_size=1MiB"])
+    nodes.prepare()
+    leader = nodes.leader()
+    late = next(node for node in nodes.nodes if node is not leader)
+    applied = "chassis_consensus_applied_index"
+
+    def store(keys):
+        for n in keys:
+            nodes.client.set(f"large/{n}", os.urandom(250000).hex(), seconds=30)
+
+    def has_caught_up():
+        return late.alive() and processes.http(late.url("/readyz"))[0] == 200 and \
+            late.metric(applied) >= leader.metric(applied)
+    nodes.client.close()
+    nodes.client = Client(leader.address)
+    store(range(16))
+    wait_for("the follower's data", has_caught_up, PATIENCE, 0.1)
+    late.stop()
+    store(range(16, 32))
+    backup = dctl(leader.address, "cluster", "backup", f"{running.directory('backup')}/file")
+    check(backup.code == 0, f"the leader has a checkpoint of all {backup.err}")
+    nodes.leave_free(20 * MIB, [late])
+    late.spawn()
+    wait_for("its end", lambda: not late.alive(), PATIENCE, 0.1)
+    check(late.stop() == 1 and "start it again" in late.output(), "it says what to do")
+    late.spawn().listening(PATIENCE)
+    wait_for("that it catches up without more room", has_caught_up, PATIENCE, 0.1)
+
+
 def the_folder_moves_to_a_larger_disk(running):
     """The last step of the page."""
     nodes = Blueprint(running, 1)
@@ -483,4 +515,5 @@ main(blueprint_alone, blueprint_as_three, catalyst_alone, catalyst_as_three, dra
      two_full_followers_of_catalyst_are_named, two_full_followers_still_store_deletions,
      a_full_follower_catches_up_with_deletions, the_folder_moves_to_a_larger_disk,
      full_followers_of_catalyst, a_full_follower_of_catalyst_beside_a_dead_one,
+     a_follower_without_room_for_two_stores_catches_up,
      *[all_that_the_latest_release_has_filled, full_followers_of_draco, full_followers_of_drasi] * ALL)

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <sys/resource.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 
 #include "rig.h"
@@ -9,9 +10,10 @@
 static atomic_bool full;
 static atomic_uint refusals;
 
-static int space(struct chassis_disk *disk, const char *path, uint64_t *ret_free_bytes)
+/* Replaces the C library's, by which the store tells a full disk from a broken one. */
+int fstatvfs(int fd, struct statvfs *ret_fs)
 {
-    *ret_free_bytes = full ? 0 : 1 << 30;
+    *ret_fs = (struct statvfs){.f_frsize = 4096, .f_bavail = full ? 0 : 1 << 18};
     return 0;
 }
 
@@ -38,16 +40,11 @@ static int apply_and_fail(void *data, struct chassis_txn *txn, const struct chas
 
 static _Noreturn void run_until_the_commit_fails(const char *output)
 {
-    static struct chassis_disk_ops ops;
-    static struct chassis_disk disk = {&ops};
     signal(SIGABRT, SIG_DFL);
     setenv("CMOCKA_TEST_ABORT", "1", 1); /* or this process would run the next case */
     assert_ok(setrlimit(RLIMIT_CORE, &(struct rlimit){0}));
     assert_non_null(freopen(output, "w", stderr));
     setbuf(stderr, NULL);
-    ops = *chassis_disk_posix()->ops;
-    ops.space = space;
-    rig.nodes[0].disk = &disk;
     rig.nodes[0].ops.apply = apply_and_fail;
     start_all();
     (void)rig_propose(0, "key=logged", "", 25000, NULL);
