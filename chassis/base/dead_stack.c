@@ -1,5 +1,6 @@
 #include "base/dead_stack.h"
 
+#include <link.h>
 #include <pthread.h>
 #include <sys/param.h>
 
@@ -9,6 +10,13 @@
 enum { STACK_BYTES_MAX = 64 << 20 };
 
 static _Thread_local struct dead_stack whole;
+
+/* glibc keeps a thread's thread-local variables above its frames, and counts them as stack. */
+static int cut_off_thread_locals(struct dl_phdr_info *module, size_t size, void *data)
+{
+    whole.size = MIN(whole.size, (uintptr_t)module->dlpi_tls_data - whole.low);
+    return 0;
+}
 
 static __attribute__((cold, noinline)) void find_stack(void)
 {
@@ -22,6 +30,7 @@ static __attribute__((cold, noinline)) void find_stack(void)
     if (pthread_attr_getstack(&attributes, &low, &size) == 0) {
         whole.size = MIN(size, (size_t)STACK_BYTES_MAX);
         whole.low = (uintptr_t)low + size - whole.size;
+        dl_iterate_phdr(cut_off_thread_locals, NULL);
     }
     pthread_attr_destroy(&attributes);
 }

@@ -31,7 +31,7 @@ RIGHT = {
     "cxx_long_literal_changed": {"rows": [{"name": "x" * 400, "count": 2}]},
     "cxx_text_copied": {"note": "x" * 100},
     "literal_of_coroutine": EUROS, "cxx_static_literal": EUROS, "cxx_static_query": {"id": "Ann"},
-    "blocks_within_blocks": EUROS, "text_over_text": {"coupon": "Ann"},
+    "blocks_within_blocks": EUROS, "text_over_text": {"coupon": "Ann"}, "cxx_thread_local_literal": EUROS,
     # As the manual says.
     "zero_in_literal": {}, "item_changed_later": {"rows": [{"count": 1}]},
     "literal_reused": {"tips": [{"unit": "EUR"}] * 2},

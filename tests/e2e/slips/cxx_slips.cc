@@ -71,6 +71,20 @@ SLIP(cxx_static_literal)
     return 0;
 }
 
+// So does a thread-local one, which glibc keeps at the top of the thread's stack.
+static till_Sum *get_sum_of_thread()
+{
+    thread_local const auto sum = till_Sum(.unit = std::string("EUR").data(), .cents = 450);
+    return sum;
+}
+
+SLIP(cxx_thread_local_literal)
+{
+    THEN_OVERWRITE(get_sum_of_thread());
+    res->sum = get_sum_of_thread();
+    return 0;
+}
+
 static chassis_sql_query get_usual_query()
 {
     static const int32_t numbers[] = {1};
