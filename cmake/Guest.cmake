@@ -6,9 +6,9 @@ add_library(chassis::chassis STATIC IMPORTED GLOBAL)
 set_target_properties(chassis::chassis PROPERTIES
     IMPORTED_LOCATION ${PROJECT_BINARY_DIR}/libchassis.a
     INTERFACE_INCLUDE_DIRECTORIES ${PROJECT_SOURCE_DIR}/chassis/include
-    INTERFACE_COMPILE_OPTIONS "${CHASSIS_COMPILE_OPTIONS}"
     INTERFACE_LINK_LIBRARIES "${PROJECT_BINARY_DIR}/libraft.a;draft_proto_wkt;${outside};m;Threads::Threads")
 add_dependencies(chassis::chassis chassis_archives)
+_chassis_limit_inlining(chassis::chassis)
 
 add_library(chassis::test STATIC IMPORTED GLOBAL)
 set_target_properties(chassis::test PROPERTIES

@@ -80,6 +80,7 @@ install(FILES ${PROJECT_BINARY_DIR}/chassis.pc ${PROJECT_BINARY_DIR}/chassis-tes
 install(FILES ${PROJECT_BINARY_DIR}/package/chassisConfig.cmake
     ${PROJECT_BINARY_DIR}/chassisConfigVersion.cmake cmake/Migrations.cmake cmake/Proto.cmake
     cmake/ProtoImports.cmake cmake/Service.cmake cmake/Release.cmake cmake/Cross.cmake cmake/Folders.cmake
+    cmake/gcc-blocks.specs cmake/gcc-inlining.specs
     DESTINATION ${package})
 install(PROGRAMS cmake/embed-migrations.sh DESTINATION ${package})
 install(FILES NOTICE DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis) # travels in releases

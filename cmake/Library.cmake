@@ -47,15 +47,6 @@ add_custom_command(OUTPUT libplatform.a ${headers}
     DEPENDS ${contracts} ${hide} cmake/client-headers.sh COMMAND_EXPAND_LISTS VERBATIM)
 add_custom_target(chassis_platform_archive DEPENDS libplatform.a)
 
-# The chassis would take the variables of an inlined function for living ones. So no C function that has variables on
-# the stack is inlined into a program's code. In C++ that would hit much of the standard library.
-set(gcc_options --param=large-stack-frame=0 --param=large-stack-frame-growth=0)
-list(JOIN gcc_options " " CHASSIS_GCC_CFLAGS)
-set(CHASSIS_CLANG_CFLAGS -finline-max-stacksize=0)
-list(TRANSFORM gcc_options REPLACE ".+" "$<$<COMPILE_LANG_AND_ID:C,GNU>:\\0>" OUTPUT_VARIABLE CHASSIS_COMPILE_OPTIONS)
-list(APPEND CHASSIS_COMPILE_OPTIONS
-    "$<$<AND:$<COMPILE_LANG_AND_ID:C,Clang>,$<VERSION_GREATER_EQUAL:$<C_COMPILER_VERSION>,16>>:${CHASSIS_CLANG_CFLAGS}>")
-
 # The headers of the kit for replicated services, as PATH=FILE. Only feed.h finds list.h there.
 set(CHASSIS_REPLICA_HEADERS feed publish replica schema service step store)
 list(TRANSFORM CHASSIS_REPLICA_HEADERS REPLACE ".+" "replica/\\0.h=${PROJECT_SOURCE_DIR}/chassis/replica/\\0.h")

@@ -46,6 +46,21 @@ function(_chassis_find_fast_linker ret_option)
     endforeach()
 endfunction()
 
+# Gives gcc the options in gcc-NAME.specs. In compile_commands.json they would be errors for clang-tidy and clangd.
+# Those ignore the file, and the -Wno keeps them from saying so. The file hides that from gcc.
+function(_chassis_add_gcc_specs target scope language name)
+    set(options -specs=${CMAKE_CURRENT_FUNCTION_LIST_DIR}/gcc-${name}.specs -Wno-unused-command-line-argument)
+    target_compile_options(${target} ${scope} "$<$<COMPILE_LANG_AND_ID:${language},GNU>:${options}>")
+endfunction()
+
+# The chassis would take the variables of an inlined function for living ones. So no C function that has variables on
+# the stack is inlined into a program's code. In C++ that would hit much of the standard library.
+function(_chassis_limit_inlining library)
+    _chassis_add_gcc_specs(${library} INTERFACE C inlining)
+    target_compile_options(${library} INTERFACE
+        $<$<AND:$<COMPILE_LANG_AND_ID:C,Clang>,$<VERSION_GREATER_EQUAL:$<C_COMPILER_VERSION>,16>>:-finline-max-stacksize=0>)
+endfunction()
+
 # Adds those of the options that this compiler has. `contracts` are the libraries that the target links.
 function(_chassis_make_strict target contracts)
     include(CheckCompilerFlag)
@@ -125,8 +140,8 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
         target_compile_options(${ARG_NAME} PRIVATE -funwind-tables
             $<$<CONFIG:Debug,RelWithDebInfo>:-gdwarf-4>)
         # No check can see that a block has ended. So its variables stay.
-        target_compile_options(${ARG_NAME} PRIVATE
-            $<$<OR:$<COMPILE_LANG_AND_ID:C,GNU>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-fstack-reuse=none>)
+        _chassis_add_gcc_specs(${ARG_NAME} PRIVATE C blocks)
+        _chassis_add_gcc_specs(${ARG_NAME} PRIVATE CXX blocks)
         if(NOT CHASSIS_SANITIZE) # the sanitizer needs the markers
             target_compile_options(${ARG_NAME} PRIVATE
                 "$<$<OR:$<COMPILE_LANG_AND_ID:C,Clang>,$<COMPILE_LANG_AND_ID:CXX,Clang>>:SHELL:-Xclang -disable-lifetime-markers>")
@@ -146,6 +161,14 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
         set_target_properties(${ARG_NAME} PROPERTIES CHASSIS_STRICT ${ARG_STRICT})
         chassis_service_tests(${ARG_NAME} ${ARG_TESTS})
     endif()
+endfunction()
+
+# These properties take no generator expression, and a project sets them after chassis_service.
+function(_chassis_copy_standards target name)
+    foreach(property C_STANDARD C_EXTENSIONS CXX_STANDARD CXX_EXTENSIONS)
+        get_property(value TARGET ${name} PROPERTY ${property})
+        set_property(TARGET ${target} PROPERTY ${property} ${value})
+    endforeach()
 endfunction()
 
 # Gives `target` the compiler's options of the service `name`.
@@ -168,7 +191,10 @@ function(_chassis_choose_tested_objects name ret_target)
     set(tested ${name}_test_objects)
     add_library(${tested} OBJECT $<TARGET_PROPERTY:${name},SOURCES>)
     _chassis_compile_like(${tested} ${name})
-    set_target_properties(${tested} PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
+    set_target_properties(${tested} PROPERTIES EXPORT_COMPILE_COMMANDS OFF
+        COMPILE_FEATURES $<TARGET_PROPERTY:${name},COMPILE_FEATURES>)
+    cmake_language(EVAL CODE
+        "cmake_language(DEFER DIRECTORY [[${CMAKE_SOURCE_DIR}]] CALL _chassis_copy_standards ${tested} ${name})")
     if(CMAKE_C_COMPILER_ID STREQUAL "GNU")
         target_compile_options(${tested} PRIVATE -w -finstrument-functions
             -finstrument-functions-exclude-file-list=/include/c++/)

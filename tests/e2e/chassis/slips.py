@@ -262,6 +262,7 @@ def the_compiler_names_wrong_types_and_ignored_statuses(running):
     (source / "right.c").write_text(head + "SLIP(0) { (void)till_mirror_sync(till, res, 0, 0, 0, err); "
                                     'return chassis_sql_exec(db, CHASSIS_SQL("SELECT 1"), err); }\n')
     (source / "old.c").write_text(head + 'SLIP(0) { chassis_error_set(err, 1, "no"); return 0; }\n')
+    (source / "standard.c").write_text('_Static_assert(__STDC_VERSION__ == 201112, "as the service");\n')
     templates = Path(processes.SOURCE, "tools/dctl/templates")
     check(" STRICT " in (templates / "service.cmake.in").read_text(), "a new service is strict")
     (source / "CMakeLists.txt").write_text((templates / "CMakeLists.txt.in").read_text() + f"""
@@ -275,6 +276,8 @@ target_compile_options(inlined PRIVATE -O2 -w)
 target_compile_options(plain PRIVATE -O2 -w -DCHASSIS_SHORT_NAMES)
 chassis_service(NAME covered SOURCES {SLIPS}/covered.c SHORT_NAMES STRICT LIBS api
     TESTS {SLIPS}/covered_test.c)
+target_sources(covered PRIVATE standard.c)
+set_target_properties(covered PROPERTIES C_STANDARD 11)
 chassis_service(NAME old SOURCES old.c SHORT_NAMES LIBS api)""".replace("@project@", "strict"))
     for compiler in "gcc", "clang":
         must("cmake", "-G", "Ninja", "-B", compiler, f"-DCMAKE_C_COMPILER={compiler}",
@@ -292,8 +295,13 @@ chassis_service(NAME old SOURCES old.c SHORT_NAMES LIBS api)""".replace("@projec
               f"{compiler}: a test names a variable that the sender's frame has replaced: {said}")
     check(f"'numbers{LOCAL}" in must(source / "gcc/plain"), "chassis::chassis alone has gcc's options")
     options = must("pkg-config", "--variable=gcc_cflags", "chassis").split()
-    given = json.loads((source / "gcc/compile_commands.json").read_text())[0]["command"].split()
-    check(options and set(options) <= set(given), f"and so has pkg-config: {options}")
+    entries = json.loads((source / "gcc/compile_commands.json").read_text())
+    command = next(entry["command"] for entry in entries if entry["file"].endswith("old.c"))
+    given = must("sh", "-c", f"{command} -### 2>&1", cwd=source / "gcc").replace('"', "").split()
+    check(options and {*options, "-fstack-reuse=none"} <= set(given), f"and so has pkg-config: {options}")
+    done = run(["clang-tidy", "-p", "gcc", "--checks=-*,cert-env33-c", "--extra-arg=-Werror", "old.c"],
+               cwd=source, seconds=300)
+    check(done.code == 0, f"clang's tools accept the commands for gcc: {done.out}")
 
 
 main(gcc_without_optimisation, gcc_with_optimisation, clang_without_optimisation, clang_with_optimisation,
