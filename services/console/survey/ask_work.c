@@ -15,6 +15,7 @@
 #define RT(name) Draft__Routing__V1__##name
 
 enum { PAGE_SIZE = 1000, PAGES_MAX = 1000, ROUTES_PAGE_SIZE = 200 };
+enum { COMPARED_ROUTES_MAX = 500 }; /* Fuse compares each of them with all routes */
 
 /* ---- Catalyst ---- */
 
@@ -224,7 +225,7 @@ static struct survey_route route_of(struct survey_round *r, const char *name,
 /* False after a failure: more calls would only take more time. */
 static bool ask_states(struct survey_round *r,
                        const Core__ControlPlane__Networking__V1__ListRoutesResponse *page,
-                       struct chassis_buf *list)
+                       unsigned *n_guarded, struct chassis_buf *list)
 {
     size_t n = page->n_routes;
     struct survey_question *q = chassis_arena_alloc(&r->arena, (n + 1) * sizeof *q);
@@ -233,7 +234,8 @@ static bool ask_states(struct survey_round *r,
     for (size_t i = 0; i < n; i++) {
         draft__routing__v1__get_route_request__init(&requests[i]);
         requests[i].name = page->routes[i]->name;
-        requests[i].without_problems = !has_guard(page->routes[i]);
+        requests[i].without_problems =
+            !has_guard(page->routes[i]) || ++*n_guarded > COMPARED_ROUTES_MAX;
         q[i] = (struct survey_question){
             .peer = peer, .method = &routing_get_route_method, .request = &requests[i]};
     }
@@ -257,11 +259,12 @@ static void ask_routes(struct survey_round *r)
     Core__ControlPlane__Networking__V1__ListRoutesRequest req =
         CORE__CONTROL_PLANE__NETWORKING__V1__LIST_ROUTES_REQUEST__INIT;
     struct chassis_buf list = {0};
+    unsigned n_guarded = 0;
     req.limit = ROUTES_PAGE_SIZE;
     for (unsigned page = 0; page < PAGES_MAX && (page == 0 || req.page_token[0] != '\0'); page++) {
         const Core__ControlPlane__Networking__V1__ListRoutesResponse *res =
             survey_round_call(r, SURVEY_FUSE, "routes", &networking_list_routes_method, &req);
-        if (res == NULL || !ask_states(r, res, &list)) {
+        if (res == NULL || !ask_states(r, res, &n_guarded, &list)) {
             break;
         }
         req.page_token = res->next_page_token;

@@ -6,8 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import check, dctl, dctl_ok, grpc, main, processes, wait_for
+from e2e import check, client, dctl, dctl_ok, grpc, main, net_pb, processes, wait_for
 from findings import findings
+from routing import NET
 from xds_server import LDS, RDS, Proxy
 
 KIND = "draft.routing.v1.KnownEnvoy"
@@ -131,7 +132,21 @@ def a_way_around_a_guard_is_a_finding(running):
     check("route-bypassed/office" not in findings(platform.cluster.endpoint), "until that route is public")
 
 
+def a_survey_has_only_so_many_guards_compared(running):
+    """Fuse compares each with all routes."""
+    platform = Platform(running, 1)
+    platform.dctl("routes", "add", "www", "--host=www.a.test", "--service=web")
+    with client(platform.fuses[0].address) as fuse, ThreadPoolExecutor(8) as pool:
+        def add_route(n):
+            route = net_pb.Route(name=f"r{n}", match={"prefix": f"/{n}/"}, targets=[{"service": "web"}],
+                                 allow_addresses=["192.0.2.0/24"])
+            fuse.unary(f"{NET}/AddRoute", net_pb.AddRouteRequest(route=route), net_pb.AddRouteResponse)
+        list(pool.map(add_route, range(501)))
+    wait_for("500 findings", lambda: 500 == sum(
+        name.startswith("route-bypassed/") for name in findings(platform.cluster.endpoint)), 60)
+
+
 if __name__ == "__main__":
     main(no_guard_is_confirmed_without_a_disconnected_envoy, an_envoy_is_remembered_across_fuses_and_restarts,
          a_restarted_fuse_does_not_take_its_former_process_for_another, one_address_cannot_use_up_the_records,
-         a_way_around_a_guard_is_a_finding)
+         a_way_around_a_guard_is_a_finding, a_survey_has_only_so_many_guards_compared)
