@@ -102,9 +102,11 @@ static struct draco_service_client *find(const char *name, struct chassis_error 
                           "%d other services are being called, which is the limit", SERVICES_MAX);
         return NULL;
     }
+    /* The process at host:port would accept a token for a service that is named so. */
+    const char *service = target + strlen(SCHEME);
+    const char *audience = strchr(service, ':') == NULL ? service : target;
     struct callee *callee;
-    if (callee_new(chassis, target, target + strlen(SCHEME), chassis_loop(chassis), &callee, err) !=
-        0) {
+    if (callee_new(chassis, target, audience, chassis_loop(chassis), &callee, err) != 0) {
         return NULL;
     }
     callee_free(idle->callee);

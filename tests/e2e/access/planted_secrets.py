@@ -408,9 +408,12 @@ def collect_tokens(p, orders):
     Browser(p.drasi.ports["http"]).post("/sources/s/events", insertion("1"))
     hub = Hub(p.draco)
     hub.create(hub.publish("adapted", {"executionModel": "orders/v1"}))
+    hub.create(hub.publish("hooked", {"executionModel": "orders/v1"},
+                           services=[{"name": f"{p.blueprint.address}/v1"}]))
     wait_for("the calls of Drasi and Draco", lambda: all(
         any(part in method and "authorization" in dict(headers) for method, headers in orders.calls)
-        for part in ("draft.queries", "drasi.v1", "ExtensionService", "AdapterService")), 60)
+        for part in ("draft.queries", "drasi.v1", "ExtensionService", "AdapterService", "ProviderService")),
+        60)
     return {dict(headers)["authorization"][7:] for headers in find_credentials(orders.calls)
             if "authorization" in dict(headers)}
 
@@ -474,7 +477,9 @@ def a_service_cannot_use_the_tokens_that_the_platform_sends_to_it(running):
     with client(p.blueprint.address) as registry:
         orders = running.add(Recorder())
         registered = Registered(registry, "orders", orders.address)
+        namesake = Registered(registry, p.blueprint.address, orders.address)  # a name like an address
         tokens = collect_tokens(p, orders)
+        namesake.end()
         check({read_claims(token)["name"] for token in tokens} == {"drasi", "draco"}, "both send tokens")
         gains = [gain for service in (spool, p.blueprint, *p.members)
                  for gain in find_gains(running, service, tokens)]
