@@ -249,6 +249,7 @@ static bool ask_states(struct survey_round *r,
             return false;
         }
         struct survey_route route = route_of(r, requests[i].name, state);
+        route.is_unchecked = requests[i].without_problems && has_guard(page->routes[i]);
         chassis_buf_append(list, &route, sizeof route);
     }
     return true;

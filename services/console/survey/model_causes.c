@@ -123,7 +123,8 @@ bool survey_id_matches(const char *id, const char *pattern)
 
 bool survey_is_actionable(const struct survey_finding *f)
 {
-    static const char *const kinds[] = {"no-access-rules", "no-rights", "unchecked", "ejected"};
+    static const char *const kinds[] = {"no-access-rules", "no-rights", "unchecked",
+                                        "route-unchecked", "ejected"};
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         if (survey_id_matches(f->id, kinds[i])) {
             return f->error;

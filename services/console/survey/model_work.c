@@ -192,6 +192,29 @@ static void judge_route(struct judge *j, const struct survey_report *report,
     }
 }
 
+static void judge_unchecked_guards(struct judge *j)
+{
+    const char *first = NULL;
+    size_t n = 0;
+    for (size_t i = 0; i < j->facts->n_routes; i++) {
+        if (j->facts->routes[i].is_unchecked && n++ == 0) {
+            first = j->facts->routes[i].name;
+        }
+    }
+    if (n == 0) {
+        return;
+    }
+    judge_add(j, (struct survey_finding){
+                     .id = "route-unchecked/guards",
+                     .text = JUDGE_TEXT(j, "Ways around a guard were not looked for in %s",
+                                        judge_count(j, n, "route")),
+                     .reason = JUDGE_TEXT(j, "too many have a guard: the check ends at %s", first),
+                     .advice = "Check that route and the later ones by name with dctl routes get.",
+                     .address = "#/routes",
+                     .command = JUDGE_TEXT(j, "dctl routes get %s", judge_operand(j, first)),
+                     .quiet = true});
+}
+
 static void judge_disconnected_proxy(struct judge *j, const struct survey_proxy *p)
 {
     if (judge_age_ns(j, p->disconnected_ns) < OUT_OF_DATE_NS) {
@@ -413,6 +436,7 @@ void judge_work(struct judge *j, const struct survey_report *report)
     for (size_t i = 0; i < f->n_routes; i++) {
         judge_route(j, report, &f->routes[i]);
     }
+    judge_unchecked_guards(j);
     for (size_t i = 0; i < f->n_failed_orders; i++) {
         judge_order(j, &f->failed_orders[i]);
     }

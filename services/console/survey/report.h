@@ -148,6 +148,7 @@ struct survey_route {
     const char *service; /* of `target`; NULL for an address */
     uint64_t changed_ns;
     const char *way_around; /* how its guard can be avoided; may be NULL */
+    bool is_unchecked;      /* it has a guard, and nobody has looked for a way around it */
 };
 
 /* A call by which an operator changed something. Changes of records, routes and registrations are

@@ -138,12 +138,18 @@ def a_survey_has_only_so_many_guards_compared(running):
     platform.dctl("routes", "add", "www", "--host=www.a.test", "--service=web")
     with client(platform.fuses[0].address) as fuse, ThreadPoolExecutor(8) as pool:
         def add_route(n):
-            route = net_pb.Route(name=f"r{n}", match={"prefix": f"/{n}/"}, targets=[{"service": "web"}],
-                                 allow_addresses=["192.0.2.0/24"])
+            route = net_pb.Route(name=f"r{n}", match={"prefix": f"/{n}/"},
+                                 targets=[{"service": "web" if n <= 500 else "other"}],
+                                 allow_addresses=["192.0.2.0/24"] if n <= 500 else [])
             fuse.unary(f"{NET}/AddRoute", net_pb.AddRouteRequest(route=route), net_pb.AddRouteResponse)
         list(pool.map(add_route, range(501)))
-    wait_for("500 findings", lambda: 500 == sum(
-        name.startswith("route-bypassed/") for name in findings(platform.cluster.endpoint)), 60)
+        wait_for("500 findings", lambda: 500 == sum(
+            name.startswith("route-bypassed/") for name in findings(platform.cluster.endpoint)), 60)
+        wait_for("a finding for the rest", lambda: "ends at r99" in findings(
+            platform.cluster.endpoint).get("route-unchecked/guards", ""), 60)
+        list(pool.map(add_route, range(501, 1000)))
+    said = platform.dctl("routes", "list")
+    check("1000 routes has no warnings" in said.err, f"a list without warnings says so: {said.err}")
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@
 #include "route_await.h"
 
 enum { ATTEMPTS = 3 };
+enum { WARNED_ROUTES_MAX = 1000 }; /* Watch sends no warnings if there are more */
 
 /* --- list --- */
 
@@ -99,6 +100,12 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
         dctl_add(list, NULL, l.rows[i]);
     }
     free(l.rows);
+    if (rc == 0 && l.n > WARNED_ROUTES_MAX) {
+        dctl_printf(d->err,
+                    "dctl: a list of more than %d routes has no warnings: dctl routes get shows "
+                    "those of one route\n",
+                    WARNED_ROUTES_MAX);
+    }
     return rc != 0 ? rc
                    : dctl_print_table(d, list,
                                       "NAME,HOST,MATCH,TARGETS,PROTOCOL,PRIORITY,VERSION,STATE");
