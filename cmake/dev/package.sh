@@ -33,6 +33,8 @@ cmd_package() {
     local tags=spelling-error-in-binary,unknown-field
     # _FORTIFY_SOURCE needs the optimizer.
     [[ ${DEB_BUILD_OPTIONS:-} != *noopt* ]] || tags+=,hardening-no-fortify-functions
+    # Only Debian 12 needs the linker script libuv.a.
+    [ "$system" = bookworm ] || tags+=,unused-override
     lintian --allow-root --display-info --fail-on error,warning,info \
         --suppress-tags "$tags" "$package_dir"/*.changes ||
         die "fix what lintian found, or explain it in debian/PACKAGE.lintian-overrides"
