@@ -47,7 +47,7 @@ TESTS_OF = {
     r"chassis/(runtime/)?(extension|fetch)": r"^draco/|e2e/fetch",
     r"chassis/(mqtt|zones|probe)/": r"mqtt|drasi_timers|blueprint_(health|probers)",
     r"chassis/testing/": r"test_kit|unit/(bank|depot|serving_service)_test",
-    r"chassis/include/|cmake/": r"out_of_tree|^chassis/(cxx|short_forms|test_kit|third_party)"
+    r"chassis/include/|cmake/": r"out_of_tree|^own_names/|^chassis/(cxx|short_forms|test_kit|third_party)"
                                 r"|compat/(programs|shop)|project_new|sql_installed",
     r"services/blueprint/": r"^(blueprint|access)/|sim/blueprint$",
     r"services/catalyst/(?!sites|mqtt|engines|devices)": rf"^catalyst/|{DISKS}|e2e/(catalyst|cloudevents)$"
