@@ -43,7 +43,8 @@ def the_site_bridges_a_reading(running):
     done = run_shell(BUILD + COPY, ROOT=str(root), DRAFT_LLHTTP=os.environ.get("DRAFT_LLHTTP", "/usr/share"))
     check(done.returncode == 0, "the build" + (done.stdout[-3000:] if done.returncode else ""))
     cache = Path(processes.SOURCE, "build/generator/CMakeCache.txt").read_text()
-    check("DRAFT_OUTSIDE_grpc" not in cache and "DRAFT_RAFT_LIBRARY" not in cache, "the generator needs neither")
+    check("DRAFT_OUTSIDE_grpc" not in cache and "DRAFT_RAFT_LIBRARY" not in cache,
+          "the generator needs neither")
 
     def relocate(text):
         text = re.sub(r"/etc/draft|/var/lib/draft|/run/|/usr/bin/draft", rf"{root}\g<0>", text)
