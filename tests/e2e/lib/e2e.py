@@ -130,7 +130,7 @@ def mark(reason):
 
 alone = mark  # only background work runs meanwhile: the case asserts an upper limit of time
 heavy = mark  # it keeps a core busy
-background = mark  # it gets the time that other tests leave, so it must set no time limit of its own
+background = mark  # it gets the time that other tests leave, so run() sets no time limit there
 fixed_ports = mark  # it listens on the default ports
 release_only = mark  # not under sanitizers: it measures memory
 two_ports = mark  # not with --one-port: its subject is the second port
@@ -201,6 +201,8 @@ class Done:
 
 
 def run(argv, stdin=None, seconds=60, env=None, cwd=None):
+    if os.sched_getscheduler(0) == os.SCHED_IDLE:  # in the background, a program may get no time for long
+        seconds = None
     return Done(subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=seconds,
                                env={**os.environ, **(env or {})}, cwd=cwd, check=False))
 
