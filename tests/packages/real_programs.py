@@ -17,7 +17,8 @@ from real_load import Client, Visitors, Writer, load
 FILES = Path(__file__).resolve().with_name("real")
 URLS = {"notes": "notes.example/posts", "flows": "flows.example/lines", "web": "shop.example/orders",
         "worker": "shop.example/jobs", "tally": "tally.example/", "front": "tally.example/"}
-SINGLE_WRITERS = ("notes", "flows")
+# What they answer while they are replaced. Node-RED listens before it has started its flows.
+SINGLE_WRITERS = {"notes": (503,), "flows": (503, 404)}
 JOB_S = 60 if ALL else 12  # after SIGTERM; without `drain` a stop allows 10 s
 DATABASES = """systemctl enable --now postgresql redis-server; cd /
     runuser -u postgres -- psql -c "CREATE USER shop PASSWORD 'hush'" -c 'CREATE DATABASE shop OWNER shop'"""
@@ -93,8 +94,8 @@ def writes_to(site, service):
     with load(*writers.values()):
         yield
     for name, writer in writers.items():
-        is_down = name == service and name in SINGLE_WRITERS
-        failures = [failure for failure in writer.failures if not (is_down and failure[0] == 503)]
+        allowed = SINGLE_WRITERS.get(name, ()) if name == service else ()
+        failures = [failure for failure in writer.failures if failure[0] not in allowed]
         check(not failures, f"{len(failures)} requests to {name} failed {failures[:3]}")
         writer.check_writes()
 
