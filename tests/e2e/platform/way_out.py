@@ -474,6 +474,10 @@ def a_follower_without_room_for_two_stores_catches_up(running):
         for n in keys:
             nodes.client.set(f"large/{n}", os.urandom(250000).hex(), seconds=30)
 
+    def take_checkpoint(node):
+        backup = dctl(node.address, "cluster", "backup", f"{running.directory('backup')}/file")
+        check(backup.code == 0, f"a checkpoint has all data {backup.err}")
+
     def has_caught_up():
         return late.alive() and processes.http(late.url("/readyz"))[0] == 200 and \
             late.metric(applied) >= leader.metric(applied)
@@ -481,10 +485,10 @@ def a_follower_without_room_for_two_stores_catches_up(running):
     nodes.client = Client(leader.address)
     store(range(16))
     wait_for("the follower's data", has_caught_up, PATIENCE, 0.1)
+    take_checkpoint(late)  # it gets the room of this file back, so its size must not vary
     late.stop()
     store(range(16, 32))
-    backup = dctl(leader.address, "cluster", "backup", f"{running.directory('backup')}/file")
-    check(backup.code == 0, f"the leader has a checkpoint of all {backup.err}")
+    take_checkpoint(leader)
     nodes.leave_free(20 * MIB, [late])
     late.spawn()
     wait_for("its end", lambda: not late.alive(), PATIENCE, 0.1)
