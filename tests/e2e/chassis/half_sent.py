@@ -111,7 +111,7 @@ def send_half(node, connections, requests, tls=None):
 def stay_near_the_budget(node, connections, requests, tls=None, budgets=1.75, **options):
     with client(node.address, **options) as watcher, client(node.address, **options) as c:
         wait_for("a write", lambda: status_of(lambda: c.set("last", "x"))[0] == "OK")
-        events = watcher.watch("last", c.records()[1], 270)
+        events = watcher.watch("last", c.get("last").meta.revision, 270)
         next(events)
         large_call(watcher, "/no/Method")  # bytes that never become a message
         before, senders = peak(node), send_half(node, connections, requests, tls)
