@@ -116,7 +116,7 @@ static void event_message(struct chassis_client_stream *s)
         s->local_code = CHASSIS_INTERNAL;
         pthread_mutex_unlock(&s->lock);
         chassis_error_wrap(&s->error, "message of '%s'", s->method->path);
-        chassis_stream_cancel(s);
+        rpc_client_op_cancel(&s->op); /* its opener may still hold it */
     }
     chassis_arena_fini(&s->message_arena);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);
@@ -475,15 +475,21 @@ void chassis_stream_half_close(struct chassis_client_stream *stream)
     send_next(stream);
 }
 
+/* What lets the stream close comes last, because another thread may then free it at once. */
 void chassis_stream_cancel(struct chassis_client_stream *stream)
 {
     pthread_mutex_lock(&stream->lock);
-    bool over = rpc_stream_is_held(stream) && has_status(stream);
-    rpc_stream_move_opener(stream, OPENER_CANCELLED);
-    if (over) {
-        rpc_stream_events_post(stream);
+    if (!rpc_stream_is_held(stream)) {
+        rpc_stream_move_opener(stream, OPENER_CANCELLED);
+        pthread_mutex_unlock(&stream->lock);
+        rpc_client_op_cancel(&stream->op);
         return;
     }
-    pthread_mutex_unlock(&stream->lock);
-    rpc_client_op_cancel(&stream->op);
+    if (!has_status(stream)) {
+        pthread_mutex_unlock(&stream->lock);
+        rpc_client_op_cancel(&stream->op);
+        pthread_mutex_lock(&stream->lock);
+    }
+    rpc_stream_move_opener(stream, OPENER_CANCELLED);
+    rpc_stream_events_post(stream);
 }

@@ -1,6 +1,8 @@
 /* Streams one thread sends on while callbacks run on another: nothing goes under its hands. */
 #include "fixture.h"
 
+#include <google/protobuf/empty.pb-c.h>
+
 static struct result r; /* of the latest call */
 
 static const struct chassis_call_options held = {.closed_after_half_close = true};
@@ -95,6 +97,49 @@ static void the_end_may_come_at_any_moment(void **state)
         result_wait(result);
         assert_int_equal(result->times, 1);
     }
+}
+
+/* The linker puts this between a stream and its call. It lets the call end there. */
+static atomic_bool ends_within_cancel;
+void __real_rpc_client_op_cancel(void *op);
+void __wrap_rpc_client_op_cancel(void *op);
+
+void __wrap_rpc_client_op_cancel(void *op)
+{
+    __real_rpc_client_op_cancel(op);
+    if (atomic_exchange(&ends_within_cancel, false)) {
+        test_wait_until(r.done || r.writable != 0);
+        assert_false(r.done);
+    }
+}
+
+static void a_stream_is_held_as_long_as_cancel_uses_it(void **state)
+{
+    struct chassis_client_stream *s = probe_open(rig.client, "Chat", &held, &r);
+    ends_within_cancel = true;
+    chassis_stream_cancel(s);
+    assert_false(ends_within_cancel);
+    assert_int_equal(result_wait(&r), CHASSIS_CANCELLED);
+    assert_int_equal(r.times, 1);
+}
+
+static void an_unreadable_message_leaves_the_stream_to_its_sender(void **state)
+{
+    static const struct chassis_method method = {
+        .name = "Chat",
+        .path = "/draft.test.Probe/Chat",
+        .service = "draft.test.Probe",
+        .kind = CHASSIS_BIDI_STREAM,
+        .response = (const void *)&google__protobuf__empty__descriptor};
+    struct chassis_client_stream *s = NULL;
+    result_init(&r);
+    assert_ok(chassis_stream_open(rig.client, &method, &held, &result_stream, &r, &s, NULL));
+    assert_ok(chassis_stream_send_bytes(s, V("\xff")));
+    test_wait_until(r.done || r.writable != 0);
+    assert_false(r.done);
+    assert_int_equal(chassis_stream_send_bytes(s, V("x")), CHASSIS_CANCELLED);
+    chassis_stream_half_close(s);
+    assert_int_equal(result_wait(&r), CHASSIS_INTERNAL);
 }
 
 /* A task that keeps an executor from everything else until it is let go. */
@@ -192,6 +237,8 @@ int main(void)
         TEST(a_half_closed_stream_ends_when_the_server_does),
         TEST(server_streams_are_always_held),
         TEST(the_end_may_come_at_any_moment),
+        TEST(a_stream_is_held_as_long_as_cancel_uses_it),
+        TEST(an_unreadable_message_leaves_the_stream_to_its_sender),
         TEST(freeing_the_client_ends_what_nobody_let_go),
         TEST(what_was_run_is_not_reported_as_not_run),
     };
