@@ -113,7 +113,7 @@ static void stream_fail(struct chassis_client_stream *s)
         rpc_stream_move_notice(&s->headers_notice, NOTICE_NONE);
     }
     rpc_stream_drop_queue(s);
-    rpc_stream_events_post(s);
+    rpc_stream_announce_end(s);
 }
 
 /* The client was freed, but the opener has not ended the stream. */

@@ -291,8 +291,7 @@ static void read_start(struct chassis_client_stream *s)
     rpc_client_transport->receive(s->received.call, RPC_MESSAGE, &s->read_tag);
 }
 
-/* Tells a sender that waits that no send is possible any more. Releases the lock. */
-static void announce_end(struct chassis_client_stream *s)
+void rpc_stream_announce_end(struct chassis_client_stream *s)
 {
     if (rpc_stream_is_held(s) && s->writable_notice != NOTICE_DUE) {
         rpc_stream_move_notice(&s->writable_notice, NOTICE_DUE);
@@ -305,7 +304,7 @@ void rpc_stream_note_stuck(struct chassis_client_stream *s, int code)
     pthread_mutex_lock(&s->lock);
     s->stuck_code = code;
     rpc_stream_drop_queue(s);
-    announce_end(s);
+    rpc_stream_announce_end(s);
 }
 
 void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
@@ -320,7 +319,7 @@ void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
         s->stuck_code = ending; /* the send lasts until the connection has taken it */
     }
     rpc_stream_move_notice(&s->status_notice, NOTICE_DUE);
-    announce_end(s);
+    rpc_stream_announce_end(s);
 }
 
 /* ---- sending ---- */

@@ -105,6 +105,8 @@ void rpc_stream_on_status(struct rpc_tag *tag, bool ok);
 void rpc_stream_note_stuck(struct chassis_client_stream *s, int code);
 /* Call with the lock held; releases it. The stream may be freed afterwards. */
 void rpc_stream_events_post(struct chassis_client_stream *s);
+/* The same, and tells a sender that waits that no send is possible any more. */
+void rpc_stream_announce_end(struct chassis_client_stream *s);
 /* Under the lock. */
 void rpc_stream_drop_queue(struct chassis_client_stream *s);
 void rpc_stream_free(struct chassis_client_stream *s);

@@ -89,6 +89,18 @@ static void a_wait_ends_with_the_deadline(void **state)
     chassis_client_free(client);
 }
 
+static void the_sender_of_a_held_stream_hears_that_the_wait_has_failed(void **state)
+{
+    const struct chassis_call_options options = {.timeout_ms = 50, .closed_after_half_close = true};
+    struct chassis_client *client = fake_client();
+    struct chassis_client_stream *s = probe_open(client, "Chat", &options, &r);
+    test_wait_until(r.writable != 0);
+    assert_int_equal(chassis_stream_send_bytes(s, V("late")), CHASSIS_CANCELLED);
+    chassis_stream_half_close(s);
+    assert_int_equal(result_wait(&r), CHASSIS_DEADLINE_EXCEEDED);
+    chassis_client_free(client);
+}
+
 static void a_waiting_stream_can_be_cancelled(void **state)
 {
     struct chassis_client *client = fake_client();
@@ -246,6 +258,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(calls_and_streams_wait_for_the_first_endpoint),
         TEST(a_wait_ends_with_the_deadline),
+        TEST(the_sender_of_a_held_stream_hears_that_the_wait_has_failed),
         TEST(a_waiting_stream_can_be_cancelled),
         TEST(freeing_a_client_ends_what_waits),
         cmocka_unit_test(endpoints_change_under_load_without_a_failed_call),
