@@ -139,22 +139,18 @@ static void stream_client(const struct codegen_method *m, struct chassis_buf *ou
                            m->symbol, m->symbol, m->request);
         return;
     }
-    chassis_buf_printf(
-        out,
-        "    struct chassis_client_stream *unwanted = NULL;\n"
-        "    ret_stream = ret_stream != NULL ? ret_stream : &unwanted;\n"
-        "    int rc = chassis_stream_open(client, &%s_method, options, handlers, "
-        "data, ret_stream,\n"
-        "                                 err);\n"
-        "    if (rc == 0) {\n"
-        "        /* the queue is empty: refused only when the call is over, and then "
-        "`closed` tells */\n"
-        "        (void)chassis_stream_send(*ret_stream, req);\n"
-        "        chassis_stream_half_close(*ret_stream);\n"
-        "    }\n"
-        "    return rc;\n"
-        "}\n",
-        m->symbol);
+    chassis_buf_printf(out,
+                       "    struct chassis_client_stream *unwanted = NULL;\n"
+                       "    ret_stream = ret_stream != NULL ? ret_stream : &unwanted;\n"
+                       "    int rc = chassis_stream_open(client, &%s_method, options, handlers, "
+                       "data, ret_stream,\n"
+                       "                                 err);\n"
+                       "    if (rc == 0) {\n"
+                       "        chassis_stream_send_last(*ret_stream, req);\n"
+                       "    }\n"
+                       "    return rc;\n"
+                       "}\n",
+                       m->symbol);
 }
 
 static void method(const struct codegen_service *s, const struct codegen_method *m,

@@ -193,7 +193,7 @@ struct chassis_arena *chassis_stream_reader_arena(struct chassis_stream_reader *
  * cancelled, which is no failure. */
 int chassis_stream_reader_end(struct chassis_stream_reader *reader, struct chassis_error *err);
 
-/* Streams of the three kinds, with callbacks. For a server stream send one message, then half_close.
+/* Streams of the three kinds, with callbacks. A server stream takes its request by send_last.
  * A worker reads a server stream with chassis_stream_read instead. */
 struct chassis_stream_handlers {
     /* `message` is NULL for a stream opened by path. Runs one at a time, in order. */
@@ -218,6 +218,9 @@ int chassis_stream_open_path(struct chassis_client *client, const char *path,
 int chassis_stream_send(struct chassis_client_stream *stream, const void *message);
 int chassis_stream_send_bytes(struct chassis_client_stream *stream, struct chassis_view encoded);
 void chassis_stream_half_close(struct chassis_client_stream *stream);
+/* Sends and half-closes in one step, so that a callback may cancel as soon as an answer comes. It
+ * ignores the queue's limit. `closed` tells of a failure. */
+void chassis_stream_send_last(struct chassis_client_stream *stream, const void *message);
 /* `closed` still follows. */
 void chassis_stream_cancel(struct chassis_client_stream *stream);
 

@@ -401,6 +401,19 @@ void rpc_stream_on_sent(struct rpc_tag *tag, bool ok)
     events_start(s);
 }
 
+/* This and queue_add: under the lock. */
+static bool takes_messages(const struct chassis_client_stream *s)
+{
+    return s->send != SEND_ENDED && !has_status(s) && s->opener == OPENER_OPEN;
+}
+
+static void queue_add(struct chassis_client_stream *s, struct rpc_payload *payload)
+{
+    *s->queue_end = payload;
+    s->queue_end = &payload->next;
+    s->queue_bytes += payload->len;
+}
+
 static int send_message(struct chassis_client_stream *s, const void *message,
                         struct chassis_view encoded)
 {
@@ -408,7 +421,7 @@ static int send_message(struct chassis_client_stream *s, const void *message,
     int rc = 0;
     pthread_mutex_lock(&s->lock);
     size_t queued = s->queue_bytes + s->sending_len;
-    if (s->send == SEND_ENDED || has_status(s) || s->opener != OPENER_OPEN) {
+    if (!takes_messages(s)) {
         rc = CHASSIS_CANCELLED;
     } else if (queued != 0 && queued + payload->len > QUEUE_MAX) {
         if (s->writable_notice == NOTICE_NONE) {
@@ -421,9 +434,7 @@ static int send_message(struct chassis_client_stream *s, const void *message,
         rpc_payload_unref(payload);
         return rc;
     }
-    *s->queue_end = payload;
-    s->queue_end = &payload->next;
-    s->queue_bytes += payload->len;
+    queue_add(s, payload);
     send_next(s);
     return 0;
 }
@@ -465,13 +476,38 @@ TAKES_DEAD_STACK int chassis_stream_send_bytes(struct chassis_client_stream *str
     return send_message(stream, NULL, encoded);
 }
 
+/* Releases the lock. */
+static void end_sending(struct chassis_client_stream *s)
+{
+    if (s->opener == OPENER_OPEN) {
+        rpc_stream_move_opener(s, OPENER_HALF_CLOSED);
+    }
+    send_next(s);
+}
+
 void chassis_stream_half_close(struct chassis_client_stream *stream)
 {
     pthread_mutex_lock(&stream->lock);
-    if (stream->opener == OPENER_OPEN) {
-        rpc_stream_move_opener(stream, OPENER_HALF_CLOSED);
+    end_sending(stream);
+}
+
+TAKES_DEAD_STACK void chassis_stream_send_last(struct chassis_client_stream *stream,
+                                               const void *message)
+{
+    struct chassis_error why;
+    if (message != NULL && rpc_request_check(message, DEAD_STACK(), stream->out.path, &why) != 0) {
+        (void)refuse_message(stream, &why);
+        chassis_stream_half_close(stream);
+        return;
     }
-    send_next(stream);
+    struct rpc_payload *payload = rpc_payload_new(message, chassis_view(NULL, 0));
+    pthread_mutex_lock(&stream->lock);
+    if (takes_messages(stream)) {
+        queue_add(stream, payload);
+    } else {
+        rpc_payload_unref(payload);
+    }
+    end_sending(stream);
 }
 
 /* What lets the stream close comes last, because another thread may then free it at once. */

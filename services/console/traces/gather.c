@@ -75,8 +75,7 @@ static void ask(struct pending *q, const void *spans, const void *logs,
         on_end(q, &(struct chassis_reply){.code = err.code, .text = err.text});
         return;
     }
-    (void)chassis_stream_send(stream, logs); /* after a failure `closed` says why */
-    chassis_stream_half_close(stream);
+    chassis_stream_send_last(stream, logs);
 }
 
 static void decode(struct pending *q, struct chassis_arena *arena)

@@ -8,7 +8,8 @@ foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held r
     chassis_test(NAME ${name} KIND integration SOURCES ${file}_test.c
         LIBS rpc_rig test_http draft::nghttp2)
 endforeach()
-target_link_options(test_integration_rpc_held PRIVATE LINKER:--wrap=rpc_client_op_cancel)
+target_link_options(test_integration_rpc_held PRIVATE
+    LINKER:--wrap=rpc_client_op_cancel,--wrap=chassis_stream_half_close)
 chassis_test(NAME rpc_batches KIND integration SOURCES batches_test.c tunnel.c LIBS rpc_rig)
 chassis_test(NAME rpc_silence KIND integration SOURCES silence_test.c tunnel.c LIBS rpc_rig)
 chassis_test(NAME rpc_connecting KIND integration SOURCES connecting_test.c tunnel.c LIBS rpc_rig)

@@ -2,6 +2,7 @@
 #include "fixture.h"
 
 #include <google/protobuf/empty.pb-c.h>
+#include <grpc/health/v1/health.chassis.h>
 
 static struct result r; /* of the latest call */
 
@@ -142,6 +143,39 @@ static void an_unreadable_message_leaves_the_stream_to_its_sender(void **state)
     assert_int_equal(result_wait(&r), CHASSIS_INTERNAL);
 }
 
+/* An opener that is preempted before its half-close, until the server has answered. */
+static atomic_bool is_opener_slow;
+void __real_chassis_stream_half_close(struct chassis_client_stream *stream);
+void __wrap_chassis_stream_half_close(struct chassis_client_stream *stream);
+
+void __wrap_chassis_stream_half_close(struct chassis_client_stream *stream)
+{
+    if (atomic_exchange(&is_opener_slow, false)) {
+        result_wait(&r);
+        fail_msg("the stream was freed before its opener's half-close");
+    }
+    __real_chassis_stream_half_close(stream);
+}
+
+static void cancel_at_once(struct chassis_client_stream *stream, const void *message,
+                           struct chassis_view encoded, void *data)
+{
+    result_stream.message(stream, message, encoded, data);
+    chassis_stream_cancel(stream);
+}
+
+static void the_first_message_may_cancel_a_server_stream(void **state)
+{
+    const struct chassis_stream_handlers handlers = {cancel_at_once, NULL, result_stream.closed};
+    const Grpc__Health__V1__HealthCheckRequest req = GRPC__HEALTH__V1__HEALTH_CHECK_REQUEST__INIT;
+    result_init(&r);
+    is_opener_slow = true;
+    assert_ok(health_watch_open(rig.client, &req, NULL, &handlers, &r, NULL, NULL));
+    is_opener_slow = false;
+    assert_int_equal(result_wait(&r), CHASSIS_CANCELLED);
+    assert_int_equal(r.messages, 1);
+}
+
 /* A task that keeps an executor from everything else until it is let go. */
 struct plug {
     struct chassis_task task;
@@ -239,6 +273,7 @@ int main(void)
         TEST(the_end_may_come_at_any_moment),
         TEST(a_stream_is_held_as_long_as_cancel_uses_it),
         TEST(an_unreadable_message_leaves_the_stream_to_its_sender),
+        TEST(the_first_message_may_cancel_a_server_stream),
         TEST(freeing_the_client_ends_what_nobody_let_go),
         TEST(what_was_run_is_not_reported_as_not_run),
     };

@@ -52,8 +52,9 @@ int chassis_stream_send(struct chassis_client_stream *stream, const void *messag
     noted = message;
     return 0;
 }
-void chassis_stream_half_close(struct chassis_client_stream *stream)
+void chassis_stream_send_last(struct chassis_client_stream *stream, const void *message)
 {
+    noted = message;
     n_noted++;
 }
 

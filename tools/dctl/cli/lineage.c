@@ -125,10 +125,7 @@ static int ask(struct dctl *d, struct node *node, struct chassis_error *err)
     d->client = NULL;
     CHASSIS_TRY(chassis_stream_open(node->client, &cluster_watch_method, NULL, &handlers, node,
                                     &stream, err));
-    pthread_mutex_lock(&node->lineage->lock); /* on_voters must not end the stream meanwhile */
-    (void)chassis_stream_send_bytes(stream, chassis_view("", 0));
-    chassis_stream_half_close(stream);
-    pthread_mutex_unlock(&node->lineage->lock);
+    chassis_stream_send_last(stream, NULL);
     return 0;
 }
 

@@ -111,8 +111,7 @@ static void ask(struct instance *in)
         in->state = INSTANCE_ENDED;
         return;
     }
-    (void)chassis_stream_send(stream, &req); /* on_closed has the failure */
-    chassis_stream_half_close(stream);
+    chassis_stream_send_last(stream, &req);
 }
 
 /* Blueprint stays dctl's own client. */
