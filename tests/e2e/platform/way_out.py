@@ -338,9 +338,10 @@ def an_emptied_store_gives_its_room_back(running):
     nodes.prepare()
     for n in range(25):
         nodes.client.set(f"device/{n}", "x" * 500000)
+    file = f"{nodes.nodes[0].data}/consensus/store/data.mdb"
+    wait_for("the store's commit", lambda: os.stat(file).st_blocks * 512 > 11 * MIB)
     for n in range(25):
         nodes.client.delete(f"device/{n}")
-    file = f"{nodes.nodes[0].data}/consensus/store/data.mdb"
     check(os.stat(file).st_blocks * 512 > 11 * MIB, "the file of the store keeps its size")
     disk, others = nodes.disks[0], 46 * MIB
 
