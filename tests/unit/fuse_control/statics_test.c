@@ -186,9 +186,10 @@ struct watched {
     struct fuse_static_set *set;
     struct chassis_executor *loop;
     struct chassis_task begin, end;
-    char seen[4096]; /* of the certificate; owner: the loop until `changes` says so */
-    int changes;     /* atomic */
-    int stopped;     /* atomic */
+    char seen[4096];  /* of the certificate; owner: the loop until `changes` says so */
+    int changes;      /* atomic */
+    int stopped;      /* atomic */
+    bool has_own_key; /* of the first secret, at the last change */
 };
 
 static void on_changed(void *data)
@@ -196,6 +197,7 @@ static void on_changed(void *data)
     struct watched *w = data;
     const struct fuse_statics *s = fuse_statics_of(w->set);
     snprintf(w->seen, sizeof w->seen, "%.*s", CHASSIS_VIEW_ARG(s->secrets[0].certificate));
+    __atomic_store_n(&w->has_own_key, s->secrets[0].has_own_key, __ATOMIC_RELAXED);
     __atomic_add_fetch(&w->changes, 1, __ATOMIC_RELEASE);
 }
 
@@ -263,11 +265,11 @@ static void a_copy_of_the_own_key_stays_marked_during_a_renewal(void **state)
     chassis_post(w.loop, &w.begin);
     make_pair("own");
     test_wait_until(__atomic_load_n(&w.changes, __ATOMIC_ACQUIRE) == 1);
-    assert_true(secrets[0].has_own_key);
+    assert_true(__atomic_load_n(&w.has_own_key, __ATOMIC_RELAXED));
     copy_file("two.crt", "copy.crt");
     copy_file("two.key", "copy.key");
     test_wait_until(__atomic_load_n(&w.changes, __ATOMIC_ACQUIRE) == 2);
-    assert_false(secrets[0].has_own_key);
+    assert_false(__atomic_load_n(&w.has_own_key, __ATOMIC_RELAXED));
     chassis_post(w.loop, &w.end);
     test_wait_until(__atomic_load_n(&w.stopped, __ATOMIC_ACQUIRE) == 1);
     chassis_os_thread_stop(w.loop);
