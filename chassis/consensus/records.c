@@ -228,6 +228,11 @@ bool chassis_consensus_is_blocked(const struct chassis_consensus *n)
            !space_full_voter_makes_room(n);
 }
 
+const char *chassis_consensus_explain_refusal(struct chassis_consensus *n)
+{
+    return space_explain_refusal(n);
+}
+
 bool chassis_consensus_has_reserve(struct chassis_consensus *n)
 {
     return n->space.disk != CHASSIS_ROOM_FULL && majority_has_room(n, CHASSIS_ROOM_LOW, false);

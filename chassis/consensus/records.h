@@ -27,6 +27,8 @@ int chassis_consensus_admit(struct chassis_consensus *node, bool urgent, struct 
 bool chassis_consensus_reclaims_room(struct chassis_consensus *node);
 /* Whether an entry waits for disks that cannot take it and make no room. No trim passes that entry. */
 bool chassis_consensus_is_blocked(const struct chassis_consensus *node);
+/* Names the disks that lack room. The text is valid until the next call into the node. */
+const char *chassis_consensus_explain_refusal(struct chassis_consensus *node);
 /* Whether most of the reserve is free, here and on a majority. */
 bool chassis_consensus_has_reserve(struct chassis_consensus *node);
 /* False while a write is under way: the entry can grow meanwhile. */

@@ -33,6 +33,7 @@ struct pending {
     size_t bytes;            /* of the closed entries */
     uint64_t removal_number; /* of the last entry with a trim or a forget; 0 = it is committed */
     uint64_t removed_ns;     /* when it was */
+    uint64_t blocked_ns;     /* since when full disks hold appends up, or since that was reported */
 };
 
 /* Asking the leader for its note (notes.c). */
@@ -90,6 +91,8 @@ void lead_forget(struct chassis_streams *s, uint32_t stream);
 void lead_submit(struct chassis_streams *s);
 /* Completes the appends of the entries up to this index of the log. */
 void lead_complete(struct chassis_streams *s, uint64_t index);
+/* Runs `blocked` of the pending appends, if no majority can store them. */
+void lead_report_blocked(struct chassis_streams *s);
 /* Drops all that is pending. Its appends complete with `status`, or not at all if that is 0. */
 void lead_drop(struct chassis_streams *s, int status);
 bool lead_idle(const struct chassis_streams *s);

@@ -6,12 +6,14 @@
  * committed. Until then `struct ahead` says what the stream will be. */
 #include <stdlib.h>
 
+#include "journal/space.h"
 #include "streams/internal.h"
 
 enum {
     SUBMIT_BYTES = 8 << 20, /* for one write */
     KEPT_BYTES = 2 << 20,   /* of the open entry's buffers */
     RECORD_BYTES = 64 + 7,  /* that the journal adds to a payload, at most */
+    BLOCKED_MS = 300,       /* a disk's report may show a passing state */
 };
 
 struct ahead {
@@ -312,6 +314,31 @@ void lead_complete(struct chassis_streams *s, uint64_t index)
     }
     ahead_drop(p, number);
     complete_appends(p, number, 0);
+}
+
+void lead_report_blocked(struct chassis_streams *s)
+{
+    struct pending *p = &s->pending;
+    uint64_t now_ns = chassis_now_ns(s->loop);
+    if (p->first == NULL || !chassis_consensus_is_blocked(s->node)) {
+        p->blocked_ns = now_ns;
+    }
+    if (now_ns - p->blocked_ns < BLOCKED_MS * CHASSIS_NS_PER_MS) {
+        return;
+    }
+    struct chassis_error err = {0};
+    chassis_error_set(&err, CHASSIS_UNAVAILABLE,
+                      "the write is not confirmed, and may be stored once there is room: %s; "
+                      "see " CHASSIS_FULL_DISK_PAGE,
+                      chassis_consensus_explain_refusal(s->node));
+    p->blocked_ns = now_ns;
+    for (struct chassis_journal_append *a = p->first; a != NULL; a = a->next) {
+        struct chassis_streams_append *append =
+            chassis_container_of(a, struct chassis_streams_append, journal);
+        if (append->blocked != NULL) {
+            append->blocked(append, &err);
+        }
+    }
 }
 
 void lead_drop(struct chassis_streams *s, int status)

@@ -77,6 +77,9 @@ struct chassis_streams_append {
     struct chassis_journal_append journal; /* its first record follows last_index */
     uint32_t dedupe_ms;                    /* the stream's window, passed on to `committed` */
     int status; /* when done: 0, or CHASSIS_OUTCOME_UNKNOWN if the node stopped leading */
+    /* May be NULL. Runs a few times a second while full disks hold the append up, so that those who
+     * wait for it can be answered with `err`. The append stays pending. */
+    void (*blocked)(struct chassis_streams_append *append, const struct chassis_error *err);
 };
 /* As chassis_journal_append. In a cluster also CHASSIS_NOT_LEADER outside a term, and
  * CHASSIS_UNAVAILABLE if the disk is low and another node is about to take over. After an error

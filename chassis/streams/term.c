@@ -119,6 +119,7 @@ uint64_t term_iterate(void *data, const struct chassis_records_state *state)
                                                                              : s->seen);
     try_begin(s);
     lead_submit(s);
+    lead_report_blocked(s);
     notes_iterate(s, state);
     fetch_iterate(s, state);
     leave_if_damaged(s, state);

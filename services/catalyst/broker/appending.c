@@ -2,7 +2,8 @@
  * the results on to producers, readers and dedupe.
  *
  * A batch that finds the disk full waits while removed events are giving room back. Later events of
- * its stream join it, so they keep their order. */
+ * its stream join it, so they keep their order. A batch that was appended before the followers' disks
+ * were known to be full stays pending, but its producers are answered. */
 #include <math.h>
 
 #include "catalyst/broker/internal.h"
@@ -14,6 +15,17 @@ enum { RETRY_MS = 10 };
 
 static void on_appended(struct cat_append *append, int status, const struct chassis_error *err);
 
+/* Ends the wait of the event's publish, if that still waits. */
+static void fail_item(struct stream *s, struct item *item, int status,
+                      const struct chassis_error *err)
+{
+    if (item->publish != NULL) {
+        cat_fail_event(s, *item, status, err);
+        cat_publish_unref(s->broker, item->publish);
+        item->publish = NULL;
+    }
+}
+
 static void batch_failed(struct batch *batch, int status, const struct chassis_error *err)
 {
     struct stream *s = batch->stream;
@@ -24,13 +36,35 @@ static void batch_failed(struct batch *batch, int status, const struct chassis_e
         }
     }
     for (uint32_t i = 0; i < batch->n; i++) {
-        cat_fail_event(s, batch->items[i], status, err);
-        cat_publish_unref(s->broker, batch->items[i].publish);
+        fail_item(s, &batch->items[i], status, err);
     }
     for (uint32_t i = 0; i < batch->n_duplicates; i++) {
-        cat_fail_event(s, batch->duplicates[i].item, status, err);
-        cat_publish_unref(s->broker, batch->duplicates[i].item.publish);
+        fail_item(s, &batch->duplicates[i].item, status, err);
     }
+}
+
+/* Dedupe keeps the events, since they are stored once there is room. Those of a site's link go on
+ * waiting: it would take a failure to mean that they are not. */
+static void on_blocked(struct cat_append *append, const struct chassis_error *err)
+{
+    struct batch *batch = chassis_container_of(append, struct batch, append);
+    struct stream *s = batch->stream;
+    for (uint32_t i = 0; i < batch->n && !batch->was_blocked; i++) {
+        if (!batch->items[i].publish->forwarded) {
+            fail_item(s, &batch->items[i], err->code, err);
+        }
+    }
+    batch->was_blocked = true;
+    for (uint32_t i = 0; i < batch->n_duplicates; i++) {
+        fail_item(s, &batch->duplicates[i].item, err->code, err);
+    }
+    batch->n_duplicates = 0;
+    if (s->rebuild != NULL) { /* it waits for this batch */
+        struct held_events held = *cat_rebuild_held(s);
+        *cat_rebuild_held(s) = (struct held_events){0};
+        cat_publish_release(s, held, err->code, err);
+    }
+    chassis_defer(s->broker->loop, &s->broker->flush);
 }
 
 static void know_sequences(struct batch *batch)
@@ -125,7 +159,8 @@ static void batch_append(struct batch *batch, int64_t now_ns, int64_t wall_ns)
                                         .clock_ns = now_ns,
                                         .dedupe_ms = s->config->is.dedupe_ms,
                                         .identify = identify,
-                                        .appended = on_appended};
+                                        .appended = on_appended,
+                                        .blocked = on_blocked};
     rc = rc == 0 ? s->log->ops->append(s->log, &batch->append, &err) : rc;
     if (rc == CHASSIS_NO_SPACE && (rc = wait_for_room(batch, &err)) == 0) {
         return;
@@ -186,12 +221,12 @@ static void stored_in_a_row(struct batch *batch)
     s->last = s->readable > s->last ? s->readable : s->last;
     know_sequences(batch);
     for (uint32_t i = 0; i < batch->n; i++) {
-        if (batch->items[i].first) {
+        if (batch->items[i].first && batch->items[i].publish != NULL) {
             batch->items[i].publish->events[batch->items[i].event].sequence = first + i;
         }
     }
     count(s, batch->append.clock_ns, batch->n, batch->bytes);
-    cat_readers_stored(s, batch, first);
+    cat_readers_stored(s, batch->was_blocked ? NULL : batch, first);
     cat_sizes_stored(s, batch);
 }
 
@@ -257,7 +292,9 @@ static void stored(struct batch *batch)
         stored_in_a_row(batch);
     }
     for (uint32_t i = 0; i < batch->n; i++) {
-        cat_publish_unref(s->broker, batch->items[i].publish);
+        if (batch->items[i].publish != NULL) {
+            cat_publish_unref(s->broker, batch->items[i].publish);
+        }
     }
     for (uint32_t i = 0; i < batch->n_duplicates; i++) {
         const struct pending_duplicate *r = &batch->duplicates[i];

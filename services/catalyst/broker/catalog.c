@@ -294,6 +294,14 @@ static void on_durable(struct chassis_journal_append *append)
     }
 }
 
+static void report_blocked(struct chassis_streams_append *append, const struct chassis_error *err)
+{
+    struct cat_commit *commit = chassis_container_of(append, struct cat_commit, append);
+    if (commit->blocked != NULL) {
+        commit->blocked(commit, err);
+    }
+}
+
 /* Floors and deletions free space, so they must be accepted on a full disk. */
 static bool makes_room(const struct cat_change *changes, size_t n)
 {
@@ -401,7 +409,8 @@ int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, 
                                                     .urgent = c->urgent || makes_room(changes, n),
                                                     .records = &record,
                                                     .n_records = 1,
-                                                    .done = on_durable}};
+                                                    .done = on_durable},
+                                        .blocked = report_blocked};
     int rc = append_commit(c, commit, err);
     commit->append.journal.records = NULL;
     if (rc < 0) {

@@ -62,6 +62,8 @@ struct cat_commit {
     /* In `done`: 0, or CHASSIS_OUTCOME_UNKNOWN if the node has stopped leading. The next leader may
      * have the change or not, so nothing may be applied or undone. */
     int status;
+    /* May be NULL. As in struct chassis_streams_append. */
+    void (*blocked)(struct cat_commit *commit, const struct chassis_error *err);
     struct cat_commit *next;              /* the caller's, to keep it in a list */
     struct chassis_streams_append append; /* private to the catalog from here on */
     struct cat_catalog *catalog;

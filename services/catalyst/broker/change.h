@@ -3,8 +3,9 @@
  *     begin ─▶ commit rows ─▶ they are durable: `apply` changes the memory ─▶ `done`
  *        └───▶ abort ─▶ `done`
  *
- * Invariants: a stream has one change at a time. `done` runs once.
- * Threads: the loop. Ownership: a change is freed after its `done`.
+ * Invariants: a stream has one change at a time. `done` runs once: early, with an error, if full disks
+ * hold the rows up. So `apply` may not use `data`.
+ * Threads: the loop. Ownership: a change frees itself at its end.
  */
 #ifndef CAT_BROKER_CHANGE_H
 #define CAT_BROKER_CHANGE_H

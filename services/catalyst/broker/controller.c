@@ -33,6 +33,23 @@ void cat_stream_free_if_unused(struct stream *s)
     free(s);
 }
 
+static void answer_change(struct cat_stream_change *c, int status, const struct chassis_error *err)
+{
+    if (c->counted != NULL) {
+        c->counted(c->data, status, c->count, err);
+    } else if (c->done != NULL) {
+        c->done(c->data, status, err);
+    }
+    c->counted = NULL;
+    c->done = NULL;
+    c->data = NULL;
+}
+
+static void on_blocked(struct cat_commit *commit, const struct chassis_error *err)
+{
+    answer_change(chassis_container_of(commit, struct cat_stream_change, commit), err->code, err);
+}
+
 static struct cat_stream_change *change_new(struct cat_broker *b, struct stream *s,
                                             cat_done_cb done, void *data)
 {
@@ -41,6 +58,7 @@ static struct cat_stream_change *change_new(struct cat_broker *b, struct stream 
     c->stream = s;
     c->done = done;
     c->data = data;
+    c->commit.blocked = on_blocked;
     s->changing = true;
     chassis_list_append(&b->changes, &c->link);
     return c;
@@ -50,11 +68,7 @@ static void change_end(struct cat_stream_change *c, int status, const struct cha
 {
     struct cat_broker *b = c->broker;
     chassis_list_remove(&c->link);
-    if (c->counted != NULL) {
-        c->counted(c->data, status, c->count, err);
-    } else {
-        c->done(c->data, status, err);
-    }
+    answer_change(c, status, err);
     free(c->config);
     free(c);
     cat_broker_close_if_idle(b);

@@ -29,8 +29,8 @@ enum phase {
 
 enum epoch_state { EPOCH_OF_LAST_START, EPOCH_BEGUN, EPOCH_COMMITTED };
 
-struct item { /* of a batch: an event of a publish */
-    struct cat_publish *publish;
+struct item {                    /* of a batch: an event of a publish */
+    struct cat_publish *publish; /* NULL if it was answered while full disks held the batch up */
     uint32_t event;
     bool first; /* this is the first stream that took the event */
 };
@@ -56,6 +56,7 @@ struct batch {
     uint32_t n, cap, n_duplicates;
     size_t bytes, cap_duplicates;
     uint64_t waiting_ns; /* since when it waits for room on the disk; 0 = it has not */
+    bool was_blocked;    /* so the bytes of `views` may be gone */
 };
 
 struct stream {

@@ -108,6 +108,14 @@ static void put_done(struct chassis_journal_append *append)
     cat_journal_engine_end_if_idle(engine);
 }
 
+static void report_blocked(struct chassis_streams_append *append, const struct chassis_error *err)
+{
+    struct cat_append *of = chassis_container_of(append, struct put, append)->of;
+    if (of->blocked != NULL) {
+        of->blocked(of, err);
+    }
+}
+
 static struct put *put_take(struct journal_log *log, struct cat_append *of)
 {
     struct journal_engine *engine = log->engine;
@@ -169,6 +177,7 @@ static int journal_log_append(struct cat_log *base, struct cat_append *append,
     }
     struct put *put = put_take(log, append);
     put->append.status = 0;
+    put->append.blocked = report_blocked;
     put->append.dedupe_ms = append->dedupe_ms <= UINT32_MAX ? (uint32_t)append->dedupe_ms : 0;
     put->append.journal = (struct chassis_journal_append){
         .stream = log->number,

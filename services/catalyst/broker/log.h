@@ -76,6 +76,8 @@ struct cat_append {
     /* Without `results`: `status` 0 = stored from first_sequence on, else nothing was stored. */
     void (*appended)(struct cat_append *append, int status, const struct chassis_error *err);
     void *engine; /* private to the engine */
+    /* As in struct chassis_streams_append. An engine that calls it no longer reads `events`. */
+    void (*blocked)(struct cat_append *append, const struct chassis_error *err);
 };
 
 struct cat_log_state {

@@ -110,6 +110,7 @@ void cat_batch_give_back(struct cat_broker *b, struct batch *batch)
     batch->n = batch->n_duplicates = 0;
     batch->bytes = 0;
     batch->waiting_ns = 0;
+    batch->was_blocked = false;
     batch->stream = NULL;
     if (b->n_free_batches >= BATCHES_KEPT_MAX || batch->cap > BATCH_KEPT_EVENTS) {
         batch_free(batch);

@@ -14,11 +14,25 @@ static void change_abandon(struct cat_work *work)
     free(ch);
 }
 
+static void answer_change(struct cat_group_change *ch, int status, const struct chassis_error *err)
+{
+    if (ch->done != NULL) {
+        ch->done(ch->data, status, err);
+    }
+    ch->done = NULL;
+    ch->data = NULL;
+}
+
+static void on_blocked(struct cat_commit *commit, const struct chassis_error *err)
+{
+    answer_change(chassis_container_of(commit, struct cat_group_change, commit), err->code, err);
+}
+
 void cat_group_change_end(struct cat_group_change *ch, int status, const struct chassis_error *err)
 {
     struct cat_groups *all = ch->work.group->all;
     ch->work.group->changing = false;
-    ch->done(ch->data, status, err);
+    answer_change(ch, status, err);
     cat_work_end(&ch->work, all);
     chassis_buf_fini(&ch->row);
     free(ch);
@@ -27,7 +41,7 @@ void cat_group_change_end(struct cat_group_change *ch, int status, const struct 
 static struct cat_group_change *change_new(struct cat_group *g, cat_done_cb done, void *data)
 {
     struct cat_group_change *ch = chassis_base_zalloc(sizeof *ch);
-    *ch = (struct cat_group_change){.done = done, .data = data};
+    *ch = (struct cat_group_change){.done = done, .data = data, .commit.blocked = on_blocked};
     g->changing = true;
     cat_work_begin(&ch->work, g->all, g, change_abandon);
     return ch;

@@ -137,6 +137,35 @@ static void committed(struct cat_commit *commit)
     saving_free(s);
 }
 
+static void fail_savers(struct cat_group *g, const struct chassis_error *err)
+{
+    cat_group_ref(g);
+    wake_savers(g, err->code, err);
+    cat_group_unref(g);
+}
+
+/* Also answers those who wait for the next commit. An answer may change the list of dirty groups, so
+ * the search begins anew after each. */
+static void on_blocked(struct cat_commit *commit, const struct chassis_error *err)
+{
+    struct cat_saving *s = chassis_container_of(commit, struct cat_saving, commit);
+    for (uint32_t i = 0; i < s->n; i++) {
+        if (s->groups[i].group != NULL) {
+            fail_savers(s->groups[i].group, err);
+        }
+    }
+    const struct chassis_list *dirty = &s->all->dirty;
+    for (struct chassis_list *link = dirty->next; link != dirty;) {
+        struct cat_group *g = chassis_list_entry(link, struct cat_group, dirty_link);
+        if (g->savers != NULL) {
+            fail_savers(g, err);
+            link = dirty->next;
+        } else {
+            link = link->next;
+        }
+    }
+}
+
 static void not_taken(struct cat_saving *s, const struct chassis_error *err)
 {
     struct cat_groups *all = s->all;
@@ -218,6 +247,7 @@ static void save(struct cat_groups *all)
         take(s, chassis_list_entry(link, struct cat_group, dirty_link));
     }
     s->commit.done = committed;
+    s->commit.blocked = on_blocked;
     cat_work_begin(&s->work, all, NULL, saving_abandon);
     int rc = commit_rows(s, &err);
     if (rc != 0) {

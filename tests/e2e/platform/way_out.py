@@ -8,11 +8,12 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import lib  # noqa: F401
 import draco
 import drasi
-from catalysts import PATIENCE, ask, batch, leads
+from catalysts import EVENTS, PATIENCE, Subscriber, ask, batch, leads
 from e2e import (ALL, VALUE, Client, check, dctl, events_pb, grpc, heavy, kv_pb, main, note, plain,
                  processes, stored, wait_for)
 from earlier import latest_release
@@ -394,6 +395,64 @@ def two_full_followers_of_catalyst_are_named(running):
     refused_by_full_followers(running, Catalyst)
 
 
+def writes_that_catalyst_has_admitted_are_answered(running):
+    """The followers are frozen while their disks fill up, so the leader learns of that too late."""
+    nodes = Catalyst(running, 3, flags=["--raft.election_timeout=6s"])
+    nodes.prepare()
+    leader = nodes.leader()
+    followers = [node for node in nodes.nodes if node is not leader]
+    client, pool = Client(leader.address), ThreadPoolExecutor(9)
+
+    def call(method, request, answer=events_pb.PublishResponse):
+        return client.unary(f"{EVENTS}.{method}", request, answer, 20)
+
+    def begin(method, request):
+        return pool.submit(refusal_of, lambda: call(method, request))
+
+    def admit(request):
+        pending = "catalyst_publish_pending_bytes"
+        before, result = leader.metric(pending), begin("EventService/Publish", request)
+        wait_for("the events' admission", lambda: leader.metric(pending) > before)
+        return result
+
+    def pull():
+        request = events_pb.PullRequest(stream="kept", group="g", wait_ms=10000)
+        taken = call("GroupService/Pull", request, events_pb.PullResponse).deliveries[0]
+        return events_pb.AnswerRequest(stream="kept", group="g", answers=[{"token": taken.token}])
+    ask(leader.address, "groups", "create", "kept/g", "--from", "earliest")
+    ask(leader.address, "groups", "create", "kept/old")
+    acks, events = [pull(), pull()], batch("bulk", range(12), 100)
+    reader = Subscriber([leader.address], "bulk")
+    reader.start()
+    for node in followers:
+        node.server.freeze()
+    nodes.leave_free(0, followers)
+    for n in range(3):  # more than the followers' open segments take
+        admit(batch("small", range(100 + 12 * n, 112 + 12 * n), 250000))
+    calls = [admit(events)]
+    calls += [begin("GroupService/Answer", ack) for ack in acks]
+    for node in followers:
+        node.server.process.send_signal(signal.SIGCONT)
+    calls[0].result()
+    calls += [begin("EventService/Publish", events),
+              begin("StreamService/Purge", events_pb.PurgeStreamRequest(name="kept", keep_events=19)),
+              begin("GroupService/Delete", events_pb.DeleteGroupRequest(stream="kept", name="old"))]
+    names = " and ".join(f"'{node.name}'" for node in followers)
+    for text in (call.result() for call in calls):
+        check(f"no majority has room: the disk is nearly full on {names}" in text, text)
+    check(calls[0].result().startswith("UNAVAILABLE") and "not confirmed" in calls[0].result(),
+          "the producer learns that its events may still be stored")
+    for disk in nodes.disks:
+        disk.free()
+    wait_for("that writes are accepted", lambda: nodes.write() == "", PATIENCE, 0.1)
+    call("EventService/Publish", events)
+    wait_for("the subscriber's events", lambda: reader.error or len(reader.seen) >= 12, PATIENCE)
+    reader.finish()
+    check(reader.seen == [int(d.event.id) for d in stored(client, "bulk")] == list(range(12)),
+          "with room, the events are stored and delivered once")
+    client.close()
+
+
 def store_data(running, kind):
     nodes = kind(running, 3, mib=128)
     nodes.prepare()
@@ -518,6 +577,7 @@ main(blueprint_alone, blueprint_as_three, catalyst_alone, catalyst_as_three, dra
      drasi_alone, drasi_as_three, blueprint_and_draco_that_the_latest_release_has_filled,
      an_emptied_store_gives_its_room_back, two_full_followers_are_named,
      two_full_followers_of_catalyst_are_named, two_full_followers_still_store_deletions,
+     writes_that_catalyst_has_admitted_are_answered,
      a_full_follower_catches_up_with_deletions, the_folder_moves_to_a_larger_disk,
      full_followers_of_catalyst, a_full_follower_of_catalyst_beside_a_dead_one,
      a_follower_without_room_for_two_stores_catches_up,
