@@ -480,7 +480,8 @@ void http2_connection_open(struct chassis_task *task)
      * of messages are off there, frames.c makes those that gRPC needs, and nothing else is served. */
     c->on_unix_socket = unix_address_path(c->peer.address) != NULL;
     nghttp2_option_set_no_http_messaging(h2->option, c->on_unix_socket);
-    int rc = nghttp2_session_server_new2(&c->session, h2->callbacks, c, h2->option);
+    nghttp2_mem allocator = http2_session_memory_get_allocator(&h2->session_memory);
+    int rc = nghttp2_session_server_new3(&c->session, h2->callbacks, c, h2->option, &allocator);
     CHASSIS_ASSERT(rc == 0);
     nghttp2_submit_settings(c->session, NGHTTP2_FLAG_NONE, settings, ARRAY_LEN(settings));
     nghttp2_session_set_local_window_size(c->session, NGHTTP2_FLAG_NONE, 0, WINDOW_BYTES);

@@ -11,6 +11,7 @@
 
 #include "http/protocols/gzip.h"
 #include "http/http2/http2.h"
+#include "http/http2/session_memory.h"
 
 enum {
     HTTP2_READ_BYTES = 64 << 10,      /* from one connection in one iteration */
@@ -40,6 +41,7 @@ struct http2 {
     struct http_home home;
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
+    struct http2_session_memory session_memory;
     struct chassis_list connections;
     atomic_uint n_open;            /* of those, and the ones that are posted; any thread */
     struct chassis_list unread;    /* connections */
@@ -340,7 +342,7 @@ void http2_head_add(struct http2_head *head, const char *name, const char *value
 /* Leaves out what HTTP/2 forbids or has its own word for. */
 void http2_head_add_pairs(struct http2_head *head, const struct chassis_buf *pairs, bool grpc);
 /* `read` NULL: there is no body. `lasting`: it may take many frames. */
-void http2_respond(struct http2_stream *s, const struct http2_head *head,
+void http2_respond(struct http2_stream *s, struct http2_head *head,
                    nghttp2_data_source_read_callback read, bool lasting);
 void http2_resume(struct http2_stream *s);
 

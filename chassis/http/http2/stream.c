@@ -2,6 +2,8 @@
 #include "base/array.h"
 #include "base/view.h"
 #include "http/http2/internal.h"
+#include "http/http2/varying.h"
+#include "rpc/span.h"
 
 enum { POOLED_MAX = 256, POOLED_BUFFER_MAX = 1024, POOLED_FIELDS_MAX = 32 };
 
@@ -80,6 +82,7 @@ void http2_pool_free(struct http2 *h2)
     chassis_list_foreach_safe (it, &h2->pool) {
         destroy(chassis_list_entry(it, struct http2_stream, link));
     }
+    http2_session_memory_clear(&h2->session_memory);
 }
 
 /* ---- the request's headers ---- */
@@ -190,13 +193,19 @@ void http2_head_add_pairs(struct http2_head *head, const struct chassis_buf *pai
     }
 }
 
-void http2_respond(struct http2_stream *s, const struct http2_head *head,
+void http2_respond(struct http2_stream *s, struct http2_head *head,
                    nghttp2_data_source_read_callback read, bool lasting)
 {
     /* Without this a stream that always has data would keep all later ones waiting. */
     static const nghttp2_extpri in_turns = {NGHTTP2_EXTPRI_DEFAULT_URGENCY, 1};
     nghttp2_session *session = s->connection->session;
     const nghttp2_data_provider body = {.source = {.ptr = s}, .read_callback = read};
+    for (size_t i = 0; i < head->n; i++) {
+        nghttp2_nv *field = &head->fields[i];
+        if (chassis_view_is(chassis_view(field->name, field->namelen), CHASSIS_TRACE_ID_HEADER)) {
+            field->flags |= http2_flag_varying(s->id);
+        }
+    }
     if (lasting) {
         nghttp2_session_change_extpri_stream_priority(session, s->id, &in_turns, 1);
     }

@@ -6,6 +6,7 @@
 #include <pthread.h>
 
 #include "base/list.h"
+#include "http/http2/session_memory.h"
 #include "http/lines/reply.h"
 #include "net/connection.h"
 #include "os/timers.h"
@@ -49,6 +50,7 @@ struct http_line {
     enum line_state state;
     struct net_connection net;
     nghttp2_session *session;
+    struct http2_session_memory memory;
     struct chassis_buf scratch; /* what was just read, or the frames to write */
     int wake_fd;                /* a cancellation ends the reader's wait by it */
     struct chassis_list calls, ended;

@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/base64.h"
 #include "base/bytes.h"
+#include "http/http2/varying.h"
 #include "http/lines/internal.h"
 #include "http/lines/lines.h"
 #include "http/protocols/connect.h"
@@ -208,7 +209,8 @@ static void open_session(struct http_line *line)
     nghttp2_option_set_no_http_messaging(option, 1); /* it would refuse values that gRPC allows */
     nghttp2_option_set_no_closed_streams(option, 1);
     nghttp2_option_set_max_continuations(option, CONTINUATIONS_MAX);
-    rc = nghttp2_session_client_new2(&line->session, callbacks, line, option);
+    nghttp2_mem allocator = http2_session_memory_get_allocator(&line->memory);
+    rc = nghttp2_session_client_new3(&line->session, callbacks, line, option, &allocator);
     CHASSIS_ASSERT(rc == 0);
     nghttp2_session_callbacks_del(callbacks);
     nghttp2_option_del(option);
@@ -286,6 +288,7 @@ void line_free(struct http_line *line)
     CHASSIS_ASSERT(line->n_calls == 0 && chassis_list_empty(&line->ended));
     net_connection_close(&line->net);
     nghttp2_session_del(line->session);
+    http2_session_memory_clear(&line->memory);
     chassis_buf_fini(&line->scratch);
     if (line->wake_fd >= 0) {
         close(line->wake_fd);
@@ -327,17 +330,17 @@ static nghttp2_nv make_constant(const char *name, const char *value)
 }
 
 /* A binary value is encoded into `room`. */
-static nghttp2_nv convert_header(const struct chassis_pair *header, struct chassis_buf *room)
+static nghttp2_nv convert_header(const struct chassis_pair *header, int32_t stream_id,
+                                 struct chassis_buf *room)
 {
     size_t len = strlen(header->key);
     if (len > 4 && strcmp(header->key + len - 4, "-bin") == 0) {
         base64_encode(header->value, BASE64_UNPADDED, room);
         return make_field(header->key, chassis_buf_view(room), NGHTTP2_NV_FLAG_NONE);
     }
-    /* What differs in every call would push the rest out of HPACK's table. */
     bool varies =
         strcmp(header->key, "traceparent") == 0 || strcmp(header->key, "grpc-timeout") == 0;
-    return make_field(header->key, header->value, varies ? NGHTTP2_NV_FLAG_NO_INDEX : 0);
+    return make_field(header->key, header->value, varies ? http2_flag_varying(stream_id) : 0);
 }
 
 void line_submit(struct rpc_transport_call *call)
@@ -348,6 +351,8 @@ void line_submit(struct rpc_transport_call *call)
     struct chassis_buf encoded[LINE_HEADERS_MAX];
     nghttp2_nv fields[FIXED + LINE_HEADERS_MAX];
     CHASSIS_ASSERT(call->stream_id == 0 && !call->is_over && send->n_headers <= LINE_HEADERS_MAX);
+    int32_t stream_id =
+        (int32_t)(nghttp2_session_get_next_stream_id(call->line->session) & INT32_MAX);
     fields[0] = make_constant(":method", "POST");
     fields[1] = make_constant(":scheme", pool->tls.files != NULL ? "https" : "http");
     fields[2] = make_field(":path", chassis_view_str(call->request.path), NGHTTP2_NV_FLAG_NONE);
@@ -358,7 +363,7 @@ void line_submit(struct rpc_transport_call *call)
     fields[7] = make_constant("user-agent", pool->user_agent);
     for (size_t i = 0; i < send->n_headers; i++) {
         encoded[i] = (struct chassis_buf){0};
-        fields[FIXED + i] = convert_header(&send->headers[i], &encoded[i]);
+        fields[FIXED + i] = convert_header(&send->headers[i], stream_id, &encoded[i]);
     }
     const nghttp2_data_provider body = {.read_callback = frame_message};
     call->stream_id = nghttp2_submit_request(call->line->session, NULL, fields,

@@ -248,6 +248,7 @@ static void on_timer(struct chassis_timer *timer)
         next = line->next;
         line_receive(line);
         line_flush(line);
+        http2_session_memory_clear(&line->memory);
         put_line(line, now_ns < line->used_ns + ns(IDLE_MS) ? AT_BACK : NOWHERE);
     }
     step_dial(pool, now_ns);

@@ -162,7 +162,8 @@ static void add_authorization(struct chassis_outgoing *out,
 {
     const struct chassis_client *client = out->op->client;
     struct chassis_buf text = {0};
-    if (has_header(options, "authorization")) {
+    if ((client->authorization == NULL && client->token_now == NULL) ||
+        has_header(options, "authorization")) {
         return;
     }
     chassis_buf_reserve(&text, TOKEN_BYTES);
