@@ -2,6 +2,8 @@
 
 #include <inttypes.h>
 
+enum { WAVE_BYTES = 512 << 10 }; /* half of librdkafka's batch.size, which also counts headers */
+
 static void keep_behind_refused(struct sql_batch *b)
 {
     struct sql_holds refused = {0};
@@ -31,14 +33,16 @@ static bool needs_trial(const struct sql_batch *b, const struct sql_outgoing *s)
 static size_t list_wave(struct sql_batch *b, bool is_trial, struct sql_outgoing **wave)
 {
     struct sql_holds waiting = {0};
-    size_t n = 0;
+    size_t n = 0, bytes = 0;
     for (struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
         if (s->state != SQL_UNSENT || sql_holds_block(&waiting, s->key, s->n)) {
             continue;
         }
-        bool is_sent = is_trial || !needs_trial(b, s);
+        bool fits = s->key == 0 || n == 0 || bytes + s->size <= WAVE_BYTES;
+        bool is_sent = is_trial || (fits && !needs_trial(b, s));
         if (is_sent) {
             wave[n++] = s;
+            bytes += s->size;
         }
         if (is_trial || !is_sent) {
             sql_holds_add(&waiting, s->key, s->n);

@@ -3,6 +3,7 @@
  * Kafka may refuse an event and take the next one of its key. So a batch is sent in waves, and each wave
  * waits for its answers. A trial has the first unsent event of each key. Once Kafka has taken an event,
  * those of its type that are no larger need no trial. So a busy key costs few waves.
+ * Such a wave fits into one request, so that Kafka takes or refuses a key's events together.
  * Threads: one owner. The broker's thread writes the status of an event while its wave is unanswered.
  */
 #ifndef CHASSIS_SQL_BATCH_H

@@ -417,9 +417,11 @@ static void hold_refused(struct sql_relay *r)
 {
     struct sql_holds of_batch = {0},
                      *holds = sql_batch_find_last_suspect(&r->batch) != 0 ? &of_batch : &r->holds;
+    const struct sql_outgoing *early = NULL;
     for (struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
         if (s->status == 0 && sql_holds_block(holds, s->key, s->n)) {
             s->status = CHASSIS_BUSY;
+            early = early != NULL ? early : s;
         }
         if (s->status != 0) {
             sql_holds_add(holds, s->key, s->n);
@@ -427,6 +429,12 @@ static void hold_refused(struct sql_relay *r)
         }
     }
     sql_holds_clear(&of_batch);
+    if (early != NULL) {
+        chassis_log_warn(r->db->log,
+                         "Kafka has stored an event before an earlier one of its key, which it "
+                         "refused: both are sent again in order, but an inbox skips the repetition",
+                         chassis_f_str("database", r->db->name), chassis_f_i64("n", early->n));
+    }
 }
 
 /* After the outcome is stored. Suspects are not postponed, but sent again one by one. */

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """The outbox in PostgreSQL, while the scripted Kafka holds back its answer."""
+import re
+
 import lib  # noqa: F401
 import kafka_broker
 import postgres_server
@@ -7,6 +9,7 @@ from couriers import KEY, PATIENCE, start
 from e2e import check, main, wait_for
 
 WARNING = "the outbox has lost its lock"
+OVERTAKEN = "Kafka has stored an event before"
 
 
 def a_lost_lock_is_logged_also_after_the_answer(running):
@@ -29,4 +32,36 @@ def a_lost_lock_is_logged_also_after_the_answer(running):
     check(shop.output().count(WARNING) == 1, "the loss is logged once, and the outbox goes on")
 
 
-main(a_lost_lock_is_logged_also_after_the_answer)
+def refuse_the_second_of_three(running, size, *flags):
+    """Returns the service, and the numbers of the key's events as they were stored."""
+    broker, postgres = running.add(kafka_broker.Broker()), running.add(postgres_server.Postgres())
+    topic = broker.topics["orders"] = kafka_broker.Topic({})
+    shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", *flags,
+                 f"--databases.main.url=postgres://drasi@127.0.0.1:{postgres.port}/shop",
+                 pgpassword=postgres_server.PASSWORD, sql=1)
+    with broker.changed:  # the three wait behind this event, and so make one batch
+        shop.publish("changed", subject="other", outbox=1)
+        wait_for("its batch", lambda: shop.metric("chassis_broker_outbox_events") == 1, PATIENCE)
+        for n in b"123":
+            shop.publish("changed", (b"number %c" % n).ljust(size), subject="a", outbox=1)
+        broker.script = [(True, 0), (True, 0), (False, kafka_broker.TOO_LARGE)]
+
+    def list_stored():
+        return b"".join(n for batch in topic.batches for n in re.findall(rb"number (\d)", batch[3]))
+    wait_for("the refused event and its successor", lambda: list_stored().endswith(b"23"), PATIENCE)
+    return shop, list_stored()
+
+
+def large_events_wait_for_their_predecessor(running):
+    shop, stored = refuse_the_second_of_three(running, 600000)
+    check(stored == b"123" and OVERTAKEN not in shop.output(), f"none has overtaken another: {stored}")
+
+
+def an_overtaken_event_is_logged(running):
+    shop, stored = refuse_the_second_of_three(running, 10, f"{KEY}properties=batch.num.messages=1")
+    check(stored == b"1323", f"the key ends on its newest event: {stored}")
+    check(shop.output().count(OVERTAKEN) == 1, "the log names the event that came early")
+
+
+main(a_lost_lock_is_logged_also_after_the_answer, large_events_wait_for_their_predecessor,
+     an_overtaken_event_is_logged)
