@@ -1,9 +1,37 @@
 #include "broker/data.h"
 
+#include "base/array.h"
 #include "base/default_arena.h"
 #include "base/view.h"
+#include "proto/check.h"
 #include "proto/json_print.h"
 #include "proto/message.h"
+
+/* A text counts also if it looks empty: its length may have been taken after its end. */
+int broker_check_live(const struct chassis_event *event, struct dead_stack dead,
+                      const char *function, struct chassis_error *err)
+{
+    CHASSIS_TRY(message_check_pointer(event, dead, function, err));
+    const void *const parts[] = {
+        event->id.data,           event->source.data,
+        event->type.data,         event->subject.data,
+        event->content_type.data, event->n_attributes != 0 ? event->attributes : NULL};
+    for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
+        CHASSIS_TRY(message_check_pointer(parts[i], dead, function, err));
+    }
+    for (size_t i = 0; i < event->n_attributes; i++) {
+        CHASSIS_TRY(message_check_pointer(event->attributes[i].name.data, dead, function, err));
+        CHASSIS_TRY(message_check_pointer(event->attributes[i].value.data, dead, function, err));
+    }
+    return message_check_bytes(event->data, dead, function, err);
+}
+
+int broker_check_texts(const char *type, const char *subject, struct dead_stack dead,
+                       const char *function, struct chassis_error *err)
+{
+    CHASSIS_TRY(message_check_pointer(type, dead, function, err));
+    return message_check_pointer(subject, dead, function, err);
+}
 
 int broker_set_data(struct chassis_event *event, const void *message, struct dead_stack dead,
                     struct chassis_arena *arena, struct chassis_error *err)

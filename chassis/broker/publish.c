@@ -1,10 +1,10 @@
 /* The public broker functions. They dispatch through the broker's vtable. */
 #include <string.h>
 
+#include "broker/data.h"
 #include "broker/engines.h"
 #include "broker/internal.h"
 #include "broker/tracing.h"
-#include "proto/check.h"
 #include "rpc/blocking.h"
 
 TAKES_DEAD_STACK int chassis_publish(struct chassis_broker *broker,
@@ -13,7 +13,7 @@ TAKES_DEAD_STACK int chassis_publish(struct chassis_broker *broker,
                                      chassis_published_cb done, void *data,
                                      struct chassis_error *err)
 {
-    CHASSIS_TRY(message_check_bytes(event->data, DEAD_STACK(), __func__, err));
+    CHASSIS_TRY(broker_check_live(event, DEAD_STACK(), __func__, err));
     return broker != NULL
                ? broker_publish_traced(broker, event, options, done, data, err)
                : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
@@ -55,7 +55,7 @@ TAKES_DEAD_STACK int chassis_publish_wait(struct chassis_broker *broker,
                                           const struct chassis_publish_options *options,
                                           uint64_t timeout_ms, struct chassis_error *err)
 {
-    CHASSIS_TRY(message_check_bytes(event->data, DEAD_STACK(), __func__, err));
+    CHASSIS_TRY(broker_check_live(event, DEAD_STACK(), __func__, err));
     if (rpc_client_on_queue() || broker_is_on_loop(broker)) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "the call of chassis_publish_wait " RPC_CANNOT_BLOCK);

@@ -325,10 +325,11 @@ int cache_get_typed(struct chassis_cache *cache, struct chassis_view key, uint32
     return rc;
 }
 
-int chassis_cache_get(struct chassis_cache *cache, struct chassis_view key, uint64_t ttl_ms,
-                      chassis_cache_load_fn load, void *data, struct chassis_buf *ret_value,
-                      struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_cache_get(struct chassis_cache *cache, struct chassis_view key,
+                                       uint64_t ttl_ms, chassis_cache_load_fn load, void *data,
+                                       struct chassis_buf *ret_value, struct chassis_error *err)
 {
+    CHASSIS_TRY(message_check_pointer(key.data, DEAD_STACK(), __func__, err));
     return cache_get_typed(cache, key, 0, ttl_ms, load, data, ret_value, err);
 }
 
@@ -364,13 +365,15 @@ TAKES_DEAD_STACK int chassis_cache_set(struct chassis_cache *cache, struct chass
                                        struct chassis_view value, uint64_t ttl_ms,
                                        struct chassis_error *err)
 {
+    CHASSIS_TRY(message_check_pointer(key.data, DEAD_STACK(), __func__, err));
     CHASSIS_TRY(message_check_bytes(value, DEAD_STACK(), __func__, err));
     return change(cache, key, &value, MIN(ttl_ms, TTL_MS_MAX), err);
 }
 
-int chassis_cache_delete(struct chassis_cache *cache, struct chassis_view key,
-                         struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_cache_delete(struct chassis_cache *cache, struct chassis_view key,
+                                          struct chassis_error *err)
 {
+    CHASSIS_TRY(message_check_pointer(key.data, DEAD_STACK(), __func__, err));
     return change(cache, key, NULL, 0, err);
 }
 

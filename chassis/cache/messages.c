@@ -74,10 +74,12 @@ static int get_message(struct chassis_cache *cache, struct loader *l, uint64_t t
 }
 
 /* A value of another type is replaced. If yet another call is quicker at that, this one does without the cache. */
-int chassis_cache_get_message_(struct chassis_cache *cache, const char *key, uint64_t ttl_ms,
-                               chassis_cache_invoke_ invoke, void (*load)(void),
-                               const void *descriptor, void *message, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_cache_get_message_(struct chassis_cache *cache, const char *key,
+                                                uint64_t ttl_ms, chassis_cache_invoke_ invoke,
+                                                void (*load)(void), const void *descriptor,
+                                                void *message, struct chassis_error *err)
 {
+    CHASSIS_TRY(message_check_pointer(key, DEAD_STACK(), "a cache's key", err));
     struct loader loader = {invoke, load, key, descriptor, NULL, false};
     CHASSIS_TRY(arena_use_default(&loader.arena, err));
     int rc = get_message(cache, &loader, ttl_ms, message, err);

@@ -21,6 +21,7 @@ TAKES_DEAD_STACK int chassis_emit(struct chassis *c, const char *type, const cha
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "chassis_emit needs a chassis with chassis_with_broker");
     }
+    CHASSIS_TRY(broker_check_texts(type, subject, DEAD_STACK(), __func__, err));
     struct chassis_event event = {.type = chassis_view_str(type),
                                   .subject = chassis_view_str(subject)};
     struct chassis_arena arena;

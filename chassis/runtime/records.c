@@ -31,10 +31,10 @@ struct records_selection records_select(struct chassis_arena *arena, const void 
     return s;
 }
 
-static int check_key(const char *key, struct chassis_error *err)
+static int check_key(const char *key, struct dead_stack dead, struct chassis_error *err)
 {
     if (key != NULL) {
-        return 0;
+        return message_check_pointer(key, dead, "a record's key", err);
     }
     chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "a record needs a key");
     return CHASSIS_INVALID_ARGUMENT;
@@ -95,11 +95,13 @@ static int decode(const struct operation *op, const char *key, const Google__Pro
     return 0;
 }
 
-int chassis_record_get(struct chassis *c, const void *type, const char *key,
-                       const struct chassis_record_options *options, struct chassis_arena *arena,
-                       struct chassis_record *ret_record, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_record_get(struct chassis *c, const void *type, const char *key,
+                                        const struct chassis_record_options *options,
+                                        struct chassis_arena *arena,
+                                        struct chassis_record *ret_record,
+                                        struct chassis_error *err)
 {
-    CHASSIS_TRY(check_key(key, err));
+    CHASSIS_TRY(check_key(key, DEAD_STACK(), err));
     CHASSIS_TRY(arena_use_default(&arena, err));
     struct operation op;
     KV(GetRequest) req = KV_INIT(GET_REQUEST);
@@ -117,7 +119,7 @@ TAKES_DEAD_STACK int chassis_record_set(struct chassis *c, const char *key, cons
                                         const struct chassis_record_options *options,
                                         uint64_t *ret_revision, struct chassis_error *err)
 {
-    CHASSIS_TRY(check_key(key, err));
+    CHASSIS_TRY(check_key(key, DEAD_STACK(), err));
     CHASSIS_TRY(message_check_outgoing(message, DEAD_STACK(), err)); /* or no get could read it */
     struct operation op;
     struct chassis_buf encoded = {0};
@@ -149,10 +151,11 @@ TAKES_DEAD_STACK int chassis_record_set(struct chassis *c, const char *key, cons
     return finish(&op, rc);
 }
 
-int chassis_record_delete(struct chassis *c, const void *type, const char *key,
-                          const struct chassis_record_options *options, struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_record_delete(struct chassis *c, const void *type, const char *key,
+                                           const struct chassis_record_options *options,
+                                           struct chassis_error *err)
 {
-    CHASSIS_TRY(check_key(key, err));
+    CHASSIS_TRY(check_key(key, DEAD_STACK(), err));
     struct operation op;
     KV(DeleteRequest) req = KV_INIT(DELETE_REQUEST);
     KV(DeleteResponse) * res;
@@ -193,12 +196,13 @@ static int list_page(struct operation *op, KV(ListRequest) * req, struct chassis
     return rc;
 }
 
-int chassis_record_list(struct chassis *c, const void *type, const char *keys,
-                        const struct chassis_record_options *options, struct chassis_arena *arena,
-                        struct chassis_record **ret_records, size_t *ret_n,
-                        struct chassis_error *err)
+TAKES_DEAD_STACK int chassis_record_list(struct chassis *c, const void *type, const char *keys,
+                                         const struct chassis_record_options *options,
+                                         struct chassis_arena *arena,
+                                         struct chassis_record **ret_records, size_t *ret_n,
+                                         struct chassis_error *err)
 {
-    CHASSIS_TRY(check_key(keys, err));
+    CHASSIS_TRY(check_key(keys, DEAD_STACK(), err));
     CHASSIS_TRY(arena_use_default(&arena, err));
     struct operation op;
     struct chassis_buf found = {0};

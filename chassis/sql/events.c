@@ -4,7 +4,6 @@
 #include "auth/auth.h"
 #include "broker/broker.h"
 #include "broker/data.h"
-#include "proto/check.h"
 #include "rpc/span.h"
 #include "sql/internal.h"
 
@@ -95,7 +94,7 @@ TAKES_DEAD_STACK int chassis_sql_publish(struct chassis_sql *txn, const struct c
 {
     struct chassis_error why = {0};
     if (check_transaction(txn, "chassis_sql_publish", &why) != 0 ||
-        message_check_bytes(event->data, DEAD_STACK(), __func__, &why) != 0 ||
+        broker_check_live(event, DEAD_STACK(), __func__, &why) != 0 ||
         store(txn, *event, &why) != 0) {
         return fail_transaction(txn, &why, err);
     }
@@ -111,7 +110,8 @@ TAKES_DEAD_STACK int chassis_sql_emit(struct chassis_sql *txn, const char *type,
     struct chassis_error why = {0};
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
-    int rc = broker_set_data(&event, message, DEAD_STACK(), &arena, &why);
+    int rc = broker_check_texts(type, subject, DEAD_STACK(), __func__, &why);
+    rc = rc == 0 ? broker_set_data(&event, message, DEAD_STACK(), &arena, &why) : rc;
     if (rc == 0) {
         rc = chassis_sql_publish(txn, &event, err);
     } else {

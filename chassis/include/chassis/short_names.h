@@ -35,7 +35,7 @@
  * loop keeps only its last 16, and in C++ none. Use …_new or CHASSIS_APPEND for more.
  * In C++, one that is static or on the heap lives as long as its object.
  *
- * A message, a query, a header or a body is refused if it points to a local variable of a function that has
+ * A message, event, query, key, header or body is refused if it points to a local variable of a function that has
  * returned. A service cannot see that if a frame of the sender has taken the variable's place. With STRICT, the
  * tests of a Debug build still see it in a handler's first 16 and latest 16 literals, and AddressSanitizer sees
  * the rest. Nor can a service see it if the function was inlined. The target chassis::chassis prevents that in C,

@@ -142,6 +142,36 @@ SLIP(local_in_cache)
     return chassis_cache_set(cache, chassis_view_str("key"), chassis_view(text, 4), 1000, err);
 }
 
+SLIP(local_as_cache_key)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_cache_delete(cache, chassis_view(text, 4), err);
+}
+
+SLIP(local_as_record_key)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_record_set(self, text, till_Bill(), NULL, NULL, err);
+}
+
+SLIP(local_as_subject)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_emit(self, "paid", text, till_Bill(), err);
+}
+
+SLIP(local_as_attribute)
+{
+    char *text;
+    put_local_text(&text);
+    const struct chassis_event_attribute attribute = {chassis_view("a", 1), chassis_view(text, 4)};
+    const struct chassis_event event = {.attributes = &attribute, .n_attributes = 1};
+    return chassis_publish(NULL, &event, NULL, NULL, NULL, err);
+}
+
 SLIP(local_as_event_data)
 {
     char *text;

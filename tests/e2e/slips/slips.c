@@ -13,7 +13,7 @@
 struct chassis_sql *db;
 struct chassis_client *till;
 struct chassis_cache *cache;
-static struct chassis *self;
+struct chassis *self;
 
 /* ---- literals and queries ---- */
 

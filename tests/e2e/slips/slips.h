@@ -16,6 +16,7 @@ extern "C" {
 int answer_with_slip(struct chassis_call *call, const struct chassis_http_request *request,
                      struct chassis_error *err);
 
+extern struct chassis *self;
 extern struct chassis_sql *db;
 extern struct chassis_cache *cache;
 extern struct chassis_client *till; /* the service itself */
