@@ -75,8 +75,7 @@ int64_t sql_batch_find_last_suspect(const struct sql_batch *b)
 {
     int64_t last = 0, n = 0;
     for (const struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
-        if (s->state == SQL_SENT &&
-            (s->status == CHASSIS_INVALID_ARGUMENT || s->status == CHASSIS_TOO_LARGE)) {
+        if (s->state == SQL_SENT && sql_batch_is_suspicious(s->status)) {
             last = s->n;
             n++;
         }

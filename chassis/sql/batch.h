@@ -32,6 +32,11 @@ struct sql_batch {
  * size; 0 = no event is unsent. All earlier waves are answered. */
 size_t sql_batch_choose_wave(struct sql_batch *b, struct sql_outgoing *wave[SQL_BATCH_EVENTS]);
 void sql_batch_drop_unsent(struct sql_batch *b);
+/* Whether such a refusal may be the fault of another event of the same request. */
+static inline bool sql_batch_is_suspicious(int status)
+{
+    return status == CHASSIS_INVALID_ARGUMENT || status == CHASSIS_TOO_LARGE;
+}
 /* Kafka refuses all records of a request for one bad one. If several were refused so, it returns the
  * number of the last, else 0. */
 int64_t sql_batch_find_last_suspect(const struct sql_batch *b);

@@ -52,8 +52,9 @@ struct sql_relay {
     int64_t singly_until; /* the events up to this number are sent one by one */
     struct sql_sent kept;
     atomic_size_t unanswered;
-    atomic_bool wanted;           /* the table may have events that are due */
-    struct chassis_error failure; /* of the last step */
+    atomic_bool has_logged_suspect; /* of this wave */
+    atomic_bool wanted;             /* the table may have events that are due */
+    struct chassis_error failure;   /* of the last step */
     atomic_bool failing;
     struct chassis_gauge *events, *age;
     struct chassis_counter *published, *refused;
@@ -115,6 +116,7 @@ void sql_relay_committed(struct sql_relay *r)
     r->wanted = true;
 }
 
+/* Without a `text`, a refusal is not logged. */
 static void note_answer(struct sql_outgoing *sent, int status, const char *text)
 {
     struct sql_relay *r = sent->relay;
@@ -123,16 +125,21 @@ static void note_answer(struct sql_outgoing *sent, int status, const char *text)
         chassis_counter_add(r->published, 1);
     } else if (status != CHASSIS_SHUTTING_DOWN) {
         chassis_counter_add(r->refused, 1);
+    }
+    if (status != 0 && status != CHASSIS_SHUTTING_DOWN && text != NULL) {
         chassis_log_warn(r->db->log, "the broker refuses an event: it stays in the outbox",
                          chassis_f_str("database", r->db->name), chassis_f_i64("n", sent->n),
                          chassis_f_code(status), chassis_f_str("error", text));
     }
 }
 
+/* Of the suspects of a wave only the first is logged. Each is then sent alone, and logged if it is bad. */
 static void on_answer(int status, const char *text, void *data)
 {
     struct sql_relay *r = ((struct sql_outgoing *)data)->relay;
-    note_answer(data, status, text);
+    bool is_quiet = r->keeps_order && sql_batch_is_suspicious(status) &&
+                    atomic_exchange(&r->has_logged_suspect, true);
+    note_answer(data, status, is_quiet ? NULL : text);
     if (--r->unanswered == 0) {
         sql_keeper_wake(r->db);
     }
@@ -183,6 +190,7 @@ static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, siz
 {
     struct chassis_error err = {0};
     r->has_sent = true;
+    r->has_logged_suspect = false;
     r->unanswered = 1; /* this function */
     for (size_t i = 0; i < n; i++) {
         struct sql_outgoing *s = wave[i];
@@ -195,7 +203,8 @@ static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, siz
         }
         s->state = rc == 0 ? SQL_SENT : SQL_KEPT;
         if (rc != 0) {
-            on_answer(rc, err.text, s);
+            note_answer(s, rc, err.text);
+            r->unanswered--;
         }
         if (rc != 0 && s->key != 0) {
             break;

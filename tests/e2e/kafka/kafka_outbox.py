@@ -63,5 +63,11 @@ def an_overtaken_event_is_logged(running):
     check(shop.output().count(OVERTAKEN) == 1, "the log names the event that came early")
 
 
-main(a_lost_lock_is_logged_also_after_the_answer, large_events_wait_for_their_predecessor,
-     an_overtaken_event_is_logged)
+def a_refused_request_is_logged_once(running):
+    shop, stored = refuse_the_second_of_three(running, 10, f"{KEY}properties=linger.ms=1000")
+    check(stored == b"123" and shop.metric("chassis_broker_refused_total") == 2, "two were refused")
+    check(shop.output().count("the broker refuses an event") == 1, "that takes one line")
+
+
+main(a_lost_lock_is_logged_also_after_the_answer, a_refused_request_is_logged_once,
+     large_events_wait_for_their_predecessor, an_overtaken_event_is_logged)
