@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "consensus/node.h"
+#include "consensus/records.h"
 #include "journal/space.h"
 
 void chassis_consensus_set_deletion(struct chassis_consensus *n, const char *command)
@@ -80,6 +81,10 @@ static void append_full_voters(const struct chassis_consensus *n, struct chassis
             separator = " and ";
         }
     }
+    if (out->len != 0 && n->space.disk == CHASSIS_ROOM_ENOUGH) { /* else its own facts follow */
+        chassis_buf_printf(out, "; the live data take %.1f MiB, so look for other files too",
+                           chassis_mib(n->space.live_bytes));
+    }
 }
 
 static void append_own_disk(struct chassis_consensus *n, struct chassis_buf *out)
@@ -140,7 +145,8 @@ void chassis_consensus_describe_disk(struct chassis_consensus *n, struct chassis
 
 bool chassis_consensus_describe_majority(struct chassis_consensus *n, struct chassis_buf *out)
 {
-    if (n->space.majority == ACCEPTS_ALL) {
+    if (n->o.records != NULL ? chassis_consensus_admit(n, false, NULL) == 0
+                             : n->space.majority == ACCEPTS_ALL) {
         return false;
     }
     chassis_buf_append_str(out, space_explain_refusal(n));

@@ -1,4 +1,5 @@
 /* chassis_run: from the command line to the last thread's end. */
+#include <errno.h>
 #include <malloc.h>
 #include <poll.h>
 #include <signal.h>
@@ -251,6 +252,9 @@ int runtime_serve(struct chassis *c, void (*started)(void), struct chassis_error
             chassis_log_info(c->log, "stopped while booting");
         } else {
             chassis_log_fatal(c->log, "cannot start", chassis_f_err(err), chassis_f_code(rc));
+        }
+        if (rc == CHASSIS_NO_SPACE || rc == -ENOSPC || rc == -EDQUOT) {
+            chassis_log_fatal(c->log, "this process ends: make room and start it again");
         }
         move_to(c, LIFE_CLOSING);
         move_to(c, LIFE_DONE);

@@ -61,6 +61,7 @@ struct chassis_streams {
     uint64_t spent_term; /* was released unasked, so it does not begin again */
     uint64_t damaged_ns; /* since then it leads with damaged entries */
     bool handing_over;   /* consensus is moving the leadership */
+    bool stops_waiting;
     struct pending pending;
     struct notes notes;
     struct fetching fetching;
@@ -91,8 +92,8 @@ void lead_forget(struct chassis_streams *s, uint32_t stream);
 void lead_submit(struct chassis_streams *s);
 /* Completes the appends of the entries up to this index of the log. */
 void lead_complete(struct chassis_streams *s, uint64_t index);
-/* Runs `blocked` of the pending appends, if no majority can store them. */
-void lead_report_blocked(struct chassis_streams *s);
+/* Runs `blocked` of the pending appends, and returns true, if no majority can store them. */
+bool lead_report_blocked(struct chassis_streams *s);
 /* Drops all that is pending. Its appends complete with `status`, or not at all if that is 0. */
 void lead_drop(struct chassis_streams *s, int status);
 bool lead_idle(const struct chassis_streams *s);

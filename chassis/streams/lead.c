@@ -6,8 +6,8 @@
  * committed. Until then `struct ahead` says what the stream will be. */
 #include <stdlib.h>
 
-#include "journal/space.h"
 #include "streams/internal.h"
+#include "streams/space.h"
 
 enum {
     SUBMIT_BYTES = 8 << 20, /* for one write */
@@ -316,7 +316,7 @@ void lead_complete(struct chassis_streams *s, uint64_t index)
     complete_appends(p, number, 0);
 }
 
-void lead_report_blocked(struct chassis_streams *s)
+bool lead_report_blocked(struct chassis_streams *s)
 {
     struct pending *p = &s->pending;
     uint64_t now_ns = chassis_now_ns(s->loop);
@@ -324,13 +324,12 @@ void lead_report_blocked(struct chassis_streams *s)
         p->blocked_ns = now_ns;
     }
     if (now_ns - p->blocked_ns < BLOCKED_MS * CHASSIS_NS_PER_MS) {
-        return;
+        return false;
     }
     struct chassis_error err = {0};
     chassis_error_set(&err, CHASSIS_UNAVAILABLE,
-                      "the write is not confirmed, and may be stored once there is room: %s; "
-                      "see " CHASSIS_FULL_DISK_PAGE,
-                      chassis_consensus_explain_refusal(s->node));
+                      "the write is not confirmed, and may be stored once there is room");
+    chassis_streams_explain_block(s, &err);
     p->blocked_ns = now_ns;
     for (struct chassis_journal_append *a = p->first; a != NULL; a = a->next) {
         struct chassis_streams_append *append =
@@ -339,6 +338,7 @@ void lead_report_blocked(struct chassis_streams *s)
             append->blocked(append, &err);
         }
     }
+    return true;
 }
 
 void lead_drop(struct chassis_streams *s, int status)

@@ -68,6 +68,16 @@ bool chassis_streams_is_blocked(const struct chassis_streams *s)
     return s->node != NULL && chassis_consensus_is_blocked(s->node);
 }
 
+int chassis_streams_explain_block(struct chassis_streams *s, struct chassis_error *err)
+{
+    if (!chassis_streams_is_blocked(s)) {
+        return err->code;
+    }
+    const struct chassis_error first = *err;
+    return chassis_error_set(err, first.code, "%s; %s; see " CHASSIS_FULL_DISK_PAGE, first.text,
+                             chassis_consensus_explain_refusal(s->node));
+}
+
 bool chassis_streams_reclaims_room(struct chassis_streams *s)
 {
     if (s->node == NULL) {

@@ -143,6 +143,8 @@ struct chassis_streams_events {
 /* Before the node starts. `events` is borrowed; NULL ends the calls. */
 void chassis_streams_listen(struct chassis_streams *streams,
                             const struct chassis_streams_events *events, void *data);
+/* The process is ending. If full disks hold appends up, the term is then lost, so that it can close. */
+void chassis_streams_stop_waiting(struct chassis_streams *streams);
 /* The user of the term has closed. Call it once after each `begin`, at any time, also inside an
  * event. The next `begin` waits for it. If no event has asked for it, this node stays the leader
  * without a term: the process should end. */

@@ -62,6 +62,11 @@ bool term_hand_over(void *data)
     return s->state != TERM_HANDING_OVER && lead_idle(s);
 }
 
+void chassis_streams_stop_waiting(struct chassis_streams *s)
+{
+    s->stops_waiting = true;
+}
+
 void chassis_streams_release(struct chassis_streams *s)
 {
     if (s->node == NULL) {
@@ -119,7 +124,9 @@ uint64_t term_iterate(void *data, const struct chassis_records_state *state)
                                                                              : s->seen);
     try_begin(s);
     lead_submit(s);
-    lead_report_blocked(s);
+    if (lead_report_blocked(s) && s->stops_waiting) {
+        lose(s);
+    }
     notes_iterate(s, state);
     fetch_iterate(s, state);
     leave_if_damaged(s, state);

@@ -342,6 +342,7 @@ void cat_term_stop(void *term, void (*stopped)(void *data), void *data)
     t->stopped_data = data;
     if (t->gate != NULL) {
         cat_gate_stop(t->gate);
+        chassis_streams_stop_waiting(t->service->streams);
     }
     if (t->state != CAT_TERM_CLOSED) {
         close_term(t);

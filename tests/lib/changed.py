@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-DISKS = r"disk_full|store_full|site_disk|platform/(small|garbage|way_out)"
+DISKS = r"disk_full|store_full|site_disk|platform/(small|garbage|way_out|held_up)"
 MACHINES = r"dctl/(machine_|setup|ssh|safeguards|guide_dumps)|compat/machine_archive|year|production"
 DEPLOYING = r"dctl/(deploy|release|safeguards|update|gate|inside)|site_board"
 # Sources, and the tests that are not quick and reach them. The first matches the beginning of a path.

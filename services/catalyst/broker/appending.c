@@ -43,23 +43,38 @@ static void batch_failed(struct batch *batch, int status, const struct chassis_e
     }
 }
 
-/* Dedupe keeps the events, since they are stored once there is room. Those of a site's link go on
- * waiting: it would take a failure to mean that they are not. */
+/* A client with rounds sends the event again by itself. Without dedupe it would then get a final refusal
+ * of an event that is stored later. */
+static bool takes_doubt(const struct stream *s, const struct cat_publish *p)
+{
+    return p != NULL && p->takes_doubt && (p->round == 0 || s->config->is.dedupe_ms != 0);
+}
+
+/* The events are stored once there is room. So dedupe keeps them, however long that takes. */
 static void on_blocked(struct cat_append *append, const struct chassis_error *err)
 {
     struct batch *batch = chassis_container_of(append, struct batch, append);
     struct stream *s = batch->stream;
-    for (uint32_t i = 0; i < batch->n && !batch->was_blocked; i++) {
-        if (!batch->items[i].publish->forwarded) {
+    int64_t now_ns = broker_now(s->broker);
+    uint32_t n_riding = 0;
+    batch->was_blocked = true;
+    for (uint32_t i = 0; i < batch->n; i++) {
+        if (batch->entries[i] != 0 && s->dedupe != NULL) {
+            cat_dedupe_renew(s->dedupe, batch->entries[i], now_ns);
+        }
+        if (takes_doubt(s, batch->items[i].publish)) {
             fail_item(s, &batch->items[i], err->code, err);
         }
     }
-    batch->was_blocked = true;
     for (uint32_t i = 0; i < batch->n_duplicates; i++) {
-        fail_item(s, &batch->duplicates[i].item, err->code, err);
+        if (takes_doubt(s, batch->duplicates[i].item.publish)) {
+            fail_item(s, &batch->duplicates[i].item, err->code, err);
+        } else {
+            batch->duplicates[n_riding++] = batch->duplicates[i];
+        }
     }
-    batch->n_duplicates = 0;
-    if (s->rebuild != NULL) { /* it waits for this batch */
+    batch->n_duplicates = n_riding;
+    if (s->rebuild != NULL) { /* it waits for this batch; its events are not appended yet */
         struct held_events held = *cat_rebuild_held(s);
         *cat_rebuild_held(s) = (struct held_events){0};
         cat_publish_release(s, held, err->code, err);

@@ -233,6 +233,9 @@ struct cat_publish {
     bool forwarded; /* by a site or a centre: its events are neither duplicates nor too large */
     bool
         tried_once; /* so too much for a nearly full disk is CHASSIS_UNAVAILABLE, not CHASSIS_BUSY */
+    /* Full followers may end it with CHASSIS_UNAVAILABLE while its events can still be stored. Only for
+     * producers who send the same ids again. Others wait for the outcome. */
+    bool takes_doubt;
     /* Unless it is 0: a stream that was unavailable takes no event of `order` until this rises. */
     uint64_t round;
     const struct cat_stream_names

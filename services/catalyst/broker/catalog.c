@@ -341,6 +341,11 @@ static void save_before_removal(struct cat_catalog *c, const struct cat_change *
     }
 }
 
+int cat_catalog_explain_wait(struct cat_catalog *c, struct chassis_error *err)
+{
+    return chassis_streams_explain_block(c->streams, err);
+}
+
 int cat_advise_on_full_disk(const struct chassis_streams *streams, struct chassis_error *err)
 {
     struct chassis_error facts = *err;

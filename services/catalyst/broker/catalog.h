@@ -92,6 +92,9 @@ void cat_catalog_before_removal(struct cat_catalog *catalog, enum cat_saver who,
 /* Commits all changes or none, as one record. CHASSIS_NO_SPACE, CHASSIS_BUSY: none. */
 int cat_catalog_commit(struct cat_catalog *catalog, const struct cat_change *changes, size_t n,
                        struct cat_commit *commit, struct chassis_error *err);
+/* For the refusal of a change while another is pending: appends the full disks that hold that one up, if
+ * there are any. Returns the refusal's code. */
+int cat_catalog_explain_wait(struct cat_catalog *catalog, struct chassis_error *err);
 /* Appends the way out to the journal's refusal for space. Returns CHASSIS_NO_SPACE. */
 int cat_advise_on_full_disk(const struct chassis_streams *streams, struct chassis_error *err);
 /* While set, commits are taken on a nearly full disk too. */

@@ -284,6 +284,13 @@ void cat_open_log(struct stream *s, struct cat_log_engine *engine,
 
 /* ---- requests ---- */
 
+static int refuse_changing(const struct stream *s, struct chassis_error *err)
+{
+    chassis_error_set(err, CHASSIS_ABORTED, "stream '%.*s' is being changed: try again",
+                      CHASSIS_VIEW_ARG(stream_name(s)));
+    return cat_catalog_explain_wait(s->broker->catalog, err);
+}
+
 /* Returns 0 if the name is free, 1 if the stream exists with the same configuration. */
 static int check_existing(struct cat_broker *b, const struct cat_stream_config *config,
                           struct chassis_error *err)
@@ -293,8 +300,7 @@ static int check_existing(struct cat_broker *b, const struct cat_stream_config *
         return 0;
     }
     if (s->changing) {
-        return chassis_error_set(err, CHASSIS_ABORTED, "stream '%.*s' is being changed: try again",
-                                 CHASSIS_VIEW_ARG(config->name));
+        return refuse_changing(s, err);
     }
     return cat_config_equal(config, &s->config->is)
                ? 1
@@ -345,8 +351,7 @@ static int changeable(struct cat_broker *b, struct chassis_view name, struct str
         return cat_stream_missing(b, name, err);
     }
     if (s->changing) {
-        return chassis_error_set(err, CHASSIS_ABORTED, "stream '%.*s' is being changed: try again",
-                                 CHASSIS_VIEW_ARG(name));
+        return refuse_changing(s, err);
     }
     *ret_stream = s;
     return 0;

@@ -220,6 +220,13 @@ uint64_t cat_dedupe_sequence(const struct dedupe *d, uint64_t entry)
     return entry >= d->first && entry < d->end ? d->ring[entry & (d->cap - 1)].sequence : 0;
 }
 
+void cat_dedupe_renew(struct dedupe *d, uint64_t entry, int64_t now_ns)
+{
+    if (entry >= d->first && entry < d->end) {
+        d->ring[entry & (d->cap - 1)].time_ns = now_ns;
+    }
+}
+
 void cat_dedupe_remove(struct dedupe *d, uint64_t entry)
 {
     if (entry >= d->first && entry < d->end) {

@@ -50,6 +50,8 @@ uint64_t cat_dedupe_add(struct dedupe *dedupe, struct fingerprint fingerprint, i
 /* The entry may have been dropped meanwhile. */
 void cat_dedupe_set_sequence(struct dedupe *dedupe, uint64_t entry, uint64_t sequence);
 uint64_t cat_dedupe_sequence(const struct dedupe *dedupe, uint64_t entry);
+/* Lets the entry's window begin anew. */
+void cat_dedupe_renew(struct dedupe *dedupe, uint64_t entry, int64_t now_ns);
 /* Removes the entry of an event that could not be stored. */
 void cat_dedupe_remove(struct dedupe *dedupe, uint64_t entry);
 struct dedupe_entry {

@@ -299,8 +299,9 @@ static void on_close_task(struct chassis_task *task)
 {
     struct cat_broker *b = chassis_container_of(task, struct cat_broker, close_task);
     if (b->engines_closing || has_queued_task(b) || b->n_publishes != 0 ||
-        !chassis_list_empty(&b->changes) || b->n_reading != 0 || b->n_opening != 0 ||
-        !chassis_list_empty(&b->floor_commits) || cat_catalog_under_way(b->catalog) != 0) {
+        !chassis_list_empty(&b->in_flight) || !chassis_list_empty(&b->changes) ||
+        b->n_reading != 0 || b->n_opening != 0 || !chassis_list_empty(&b->floor_commits) ||
+        cat_catalog_under_way(b->catalog) != 0) {
         return;
     }
     b->engines_closing = true;

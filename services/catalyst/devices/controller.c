@@ -209,10 +209,11 @@ static int check_room(const struct cat_devices *all, struct chassis_error *err)
 
 static int check_idle(const struct cat_device *d, struct chassis_error *err)
 {
-    return d == NULL || d->done == NULL
-               ? 0
-               : chassis_error_set(err, CHASSIS_BUSY, "device '%s' is being changed: try again",
-                                   d->name);
+    if (d == NULL || d->done == NULL) {
+        return 0;
+    }
+    chassis_error_set(err, CHASSIS_BUSY, "device '%s' is being changed: try again", d->name);
+    return cat_catalog_explain_wait(cat_broker_catalog(d->all->options.broker), err);
 }
 
 static int next_generation(struct cat_device *d, const char *class_name, uint32_t command_stream,

@@ -27,11 +27,27 @@ static void on_written(struct cat_commit *commit)
     free(w);
 }
 
+static void ignore_outcome(void *data, int status, const struct chassis_error *err)
+{
+}
+
+/* Answers who has changed the device. It still counts as being changed. */
+static void on_blocked(struct cat_commit *commit, const struct chassis_error *err)
+{
+    struct cat_device *d = chassis_container_of(commit, struct writing, commit)->device;
+    if (d != NULL && d->done != NULL) {
+        cat_done_cb done = d->done;
+        d->done = ignore_outcome;
+        done(d->done_data, err->code, err);
+    }
+}
+
 static int write_row(struct cat_devices *all, struct cat_device *d, struct cat_change change,
                      struct chassis_error *err)
 {
     struct writing *w = chassis_base_zalloc(sizeof *w);
-    *w = (struct writing){.commit.done = on_written, .all = all, .device = d};
+    *w = (struct writing){
+        .commit = {.done = on_written, .blocked = on_blocked}, .all = all, .device = d};
     int rc = cat_catalog_commit(catalog_of(all), &change, 1, &w->commit, err);
     if (rc != 0) {
         free(w);

@@ -49,9 +49,12 @@ static struct cat_group_change *change_new(struct cat_group *g, cat_done_cb done
 
 static int may_change(const struct cat_group *g, struct chassis_error *err)
 {
-    return g->changing ? chassis_error_set(err, CHASSIS_BUSY, "group '%.*s' is being changed",
-                                           CHASSIS_VIEW_ARG(g->config.name))
-                       : 0;
+    if (!g->changing) {
+        return 0;
+    }
+    chassis_error_set(err, CHASSIS_BUSY, "group '%.*s' is being changed",
+                      CHASSIS_VIEW_ARG(g->config.name));
+    return cat_catalog_explain_wait(g->all->catalog, err);
 }
 
 struct cat_group_change *cat_group_change_begin(struct cat_groups *all, struct chassis_view stream,
@@ -135,10 +138,28 @@ static int check_namesake(const struct cat_groups *all, const struct cat_group_c
                                    CHASSIS_VIEW_ARG(other->config.stream));
 }
 
+static void answer_makers(struct cat_group_wait *w, int status, const struct chassis_error *err)
+{
+    for (struct cat_group_wait *next; w != NULL; w = next) {
+        next = w->next;
+        w->done(w->data, status, err);
+        free(w);
+    }
+}
+
+/* The group keeps its name, since its rows are stored once there is room. */
+static void make_blocked(struct cat_commit *commit, const struct chassis_error *err)
+{
+    struct cat_group *g = chassis_container_of(commit, struct cat_group_change, commit)->work.group;
+    struct cat_group_wait *makers = g->makers;
+    g->makers = NULL;
+    answer_makers(makers, err->code, err);
+}
+
 static void made(void *data, int status, const struct chassis_error *err)
 {
     struct cat_group *g = data;
-    struct cat_group_wait *w = g->makers, *next;
+    struct cat_group_wait *makers = g->makers;
     g->makers = NULL;
     if (status == 0) {
         g->state = CAT_GROUP_LIVE;
@@ -150,11 +171,7 @@ static void made(void *data, int status, const struct chassis_error *err)
     } else if (g->state == CAT_GROUP_MAKING) {
         cat_group_gone(g, status, err);
     }
-    for (; w != NULL; w = next) {
-        next = w->next;
-        w->done(w->data, status, err);
-        free(w);
-    }
+    answer_makers(makers, status, err);
 }
 
 static void make_committed(struct cat_commit *commit)
@@ -191,6 +208,7 @@ static void make_resolved(void *data, int status, uint64_t sequence,
     cat_state_row_encode(&g->consumer, &g->replayed, cat_groups_now(all), cat_groups_wall_ms(all),
                          &ch->row);
     struct chassis_view rows[3] = {chassis_buf_view(&g->row), chassis_buf_view(&ch->row)};
+    ch->commit.blocked = make_blocked;
     commit_rows(ch, rows, 2, make_committed);
 }
 

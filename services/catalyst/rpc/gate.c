@@ -10,6 +10,7 @@
 #include "catalyst/rpc/relay.h"
 #include "rpc/relay.h"
 #include "rpc/transport.h"
+#include "streams/space.h"
 
 #define LOOK_AGAIN_NS (5 * CHASSIS_NS_PER_MS)
 
@@ -100,13 +101,25 @@ static bool is_publish(const struct chassis_call *call)
     return rpc_relay_method(call)->runs_on != CHASSIS_ON_LOOP;
 }
 
+/* A node that has won an election serves only once a majority has stored all of its log. */
+static void refuse_without_leader(struct ticket *t)
+{
+    struct chassis_streams *streams = t->gate->service->streams;
+    struct chassis_error err = {0};
+    chassis_error_set(&err, CHASSIS_NOT_LEADER, "%s",
+                      chassis_streams_is_blocked(streams)
+                          ? "Catalyst has no leader until there is room"
+                          : CAT_NO_LEADER);
+    refuse(t, chassis_streams_explain_block(streams, &err), err.text);
+}
+
 static void route(struct ticket *t);
 
 static void wait_for_leader(struct ticket *t)
 {
     struct cat_gate *g = t->gate;
     if (chassis_now_ns(g->service->loop) >= t->until_ns || rpc_relay_is_draining(t->call)) {
-        refuse(t, CHASSIS_NOT_LEADER, CAT_NO_LEADER);
+        refuse_without_leader(t);
         return;
     }
     chassis_list_append(&g->waiting, &t->waiting);
@@ -149,7 +162,7 @@ static void route(struct ticket *t)
     } else if (g->open) {
         confirm(t);
     } else if (rpc_relay_is_relayed(t->call)) { /* the other node tries again */
-        refuse(t, CHASSIS_NOT_LEADER, CAT_NO_LEADER);
+        refuse_without_leader(t);
     } else if (!cat_relays_divert(g->relays, t->call)) {
         wait_for_leader(t);
     }

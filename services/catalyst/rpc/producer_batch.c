@@ -295,6 +295,7 @@ static void publish_again(struct cat_producer_batch *batch)
                                     .stop_at_refusal = batch->publish.stop_at_refusal,
                                     .order = queue != NULL ? &queue->order : &batch->order,
                                     .tried_once = queue == NULL,
+                                    .takes_doubt = true,
                                     .round = publish->round,
                                     .only = publish->only,
                                     .unavailable = note_unavailable,

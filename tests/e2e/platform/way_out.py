@@ -2,219 +2,20 @@
 """An operator gets out of a full disk by the text of the error, and loses nothing. Each service fills a
 small disk of its own, alone and as three. Needs the right to mount."""
 import os
-import random
 import re
 import shutil
 import signal
 import subprocess
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 
 import lib  # noqa: F401
-import draco
-import drasi
-from catalysts import EVENTS, PATIENCE, Subscriber, ask, batch, leads
-from e2e import (ALL, VALUE, Client, check, dctl, events_pb, grpc, heavy, kv_pb, main, note, plain,
-                 processes, stored, wait_for)
+from catalysts import PATIENCE
+from e2e import ALL, Client, check, dctl, heavy, main, note, processes, wait_for
 from earlier import latest_release
-from small_disk import MIB, Small, private_mounts
+from small_disk import MIB, private_mounts
+from small_nodes import Blueprint, Catalyst, Draco, Drasi
 
 PAGE = "docs/guide/full-disk.md"
 FILLS = "it fills a disk"
-
-
-class Nodes:
-    """Nodes of one program, each on a small disk. A subclass knows the data of its service."""
-    PROGRAM = ""
-    WORDS: dict[str, str] = {}  # what the operator puts into the command of the error
-    ROUNDS = 200  # of grow(), which take a good part of 128 MiB
-
-    def __init__(self, running, count, mib=64, folder=None, flags=()):
-        directory = running.directory("way-out")
-        self.disks = [running.add(Small(f"{directory}/{n}", (mib + 1) * MIB, MIB)) for n in range(count)]
-        flags = ["--service.limits.wait=0", "--raft.election_timeout=3s", *flags]
-        if count == 1:
-            self.nodes = [running.add(processes.service(self.PROGRAM, flags))]
-        else:
-            self.nodes = running.add(processes.Cluster(count, flags, start=False)).nodes
-        for node, disk in zip(self.nodes, self.disks):
-            node.data = f"{disk.path}/data"
-        self.start(folder)
-        self.endpoint = ",".join(node.address for node in self.nodes)
-        self.client = Client(self.nodes[0].address)
-        running.add(self)
-
-    def remove(self):
-        self.client.close()
-
-    def start(self, folder=None):
-        for node in self.nodes:
-            node.program = os.path.join(folder or "", self.PROGRAM)
-            node.spawn()
-        for node in self.nodes:
-            node.listening().wait_ready(PATIENCE)
-
-    def restart(self, kill=False):
-        """With the programs of this build."""
-        for node in self.nodes:
-            node.kill() if kill else node.stop()
-        self.start()
-
-    def leader(self):
-        def find():
-            return next((n for n in self.nodes if n.metric("chassis_consensus_role") == 3), None)
-        return wait_for("a leader", find, PATIENCE, 0.1)
-
-    def leave_free(self, size, which=None):
-        """Other files grow."""
-        for node, disk in zip(self.nodes, self.disks):
-            if which is None or node in which:
-                with open(disk.filler, "ab") as f:
-                    f.write(bytes(max(0, shutil.disk_usage(disk.path).free - size)))
-
-    def prepare(self):
-        """Stores what the operator wants to keep."""
-
-    def grow(self) -> str:
-        """Adds data that may go. Returns the text of a refusal, or nothing."""
-        raise NotImplementedError
-
-    def write(self) -> str:
-        """The same for a small and ordinary write."""
-        raise NotImplementedError
-
-    def has_all(self) -> bool:
-        raise NotImplementedError
-
-
-def refusal_of(call: Callable[[], object]) -> str:
-    try:
-        call()
-    except grpc.RpcError as error:
-        return f"{error.code().name}: {error.details()}"
-    except processes.Failed as error:
-        return str(error)
-    return ""
-
-
-class Blueprint(Nodes):
-    """Small records, in another order than that of their keys. So deletions free their pages late."""
-    PROGRAM = "blueprint"
-    WORDS = {"PREFIX": "device/ --yes"}
-    dice = random.Random(1)
-
-    def prepare(self):
-        for n in range(20):
-            self.client.set(f"devices/{n}", f"kept {n}")
-
-    def grow(self):
-        request = kv_pb.TxnRequest()
-        for _ in range(128):
-            op = request.success.add().set
-            op.key = f"device/{self.dice.getrandbits(48):012x}"
-            op.value.type_url, op.value.value = VALUE, plain("x" * 200)
-        return refusal_of(lambda: self.client.unary(f"{Client.KV}/Txn", request, kv_pb.TxnResponse, 30))
-
-    def write(self):
-        return refusal_of(lambda: self.client.set("small", "x", seconds=30))
-
-    def has_all(self):
-        found = {key: text for key, (text, _) in self.client.records("device")[0].items()}
-        return found == {f"devices/{n}": f"kept {n}" for n in range(20)}
-
-
-class Catalyst(Nodes):
-    PROGRAM = "catalyst"
-    WORDS = {"STREAM": "bulk"}
-    sent = 0
-
-    def leader(self):
-        return wait_for("a leader", lambda: next(filter(leads, self.nodes), None), PATIENCE, 0.1)
-
-    def publish(self, stream, count, size):
-        def call():
-            request = batch(stream, range(self.sent, self.sent + count), size)
-            self.sent += count
-            answer = self.client.unary("draft.events.v1.EventService/Publish", request,
-                                       events_pb.PublishResponse, 30)
-            if answer.refusals:
-                raise processes.Failed(answer.refusals[0].text)
-        return refusal_of(call)
-
-    def prepare(self):
-        for name in "kept", "bulk", "small":
-            ask(self.endpoint, "streams", "create", name)
-        check(self.publish("kept", 20, 100) == "", "events that are to stay")
-
-    def grow(self):
-        return self.publish("bulk", 4, 50000)
-
-    def write(self):
-        return self.publish("small", 1, 10)
-
-    def has_all(self):
-        return [int(d.event.id) for d in stored(self.client, "kept")] == list(range(20))
-
-
-class Draco(Nodes):
-    """An agent works off a backlog with large results, which goes on while the disk is low."""
-    PROGRAM = "draco"
-    WORDS = {"STATUS": "Succeeded"}
-    ROUNDS = 80
-
-    def __init__(self, running, count, **options):
-        keys = running.directory("keys")
-        draco.make_key(keys)
-        super().__init__(running, count, flags=[f"--draco.keys={keys}"], **options)
-        self.hub = draco.Hub(self.nodes[0], {"connect-timeout-ms": "15000"})
-        self.job, self.other, self.kept, self.taken = {}, {}, {}, []
-
-    def prepare(self):
-        self.job, self.other = self.hub.publish("job"), self.hub.publish("other")
-        self.kept = self.hub.create(self.other)
-        for _ in range(shutil.disk_usage(self.disks[0].path).total // 400000):
-            self.hub.create(self.job)
-
-    def grow(self):
-        def work():
-            self.taken = self.taken or self.hub.take(self.job, waitMs=10000)
-            self.hub.report(self.taken[0], "Succeeded", resultData=f'"{os.urandom(100000).hex()}"')
-            self.taken = []
-        return refusal_of(work)
-
-    def write(self):
-        return refusal_of(lambda: self.hub.create(self.other))
-
-    def has_all(self):
-        return self.hub.get(self.kept)["status"] == "Queued"
-
-
-class Drasi(Nodes):
-    PROGRAM = "drasi"
-    WORDS = {"QUERY": "bulk", "SOURCE": "bulk"}
-    ROUNDS = 50
-    sent = 0
-
-    def push(self, source, count, size):
-        self.sent += count
-        changes = [drasi.node(f"n{n}", "Thing", text="x" * size) for n in range(self.sent - count, self.sent)]
-        return refusal_of(lambda: drasi.Rest(self.nodes[0]).push(source, *changes))
-
-    def prepare(self):
-        rest = drasi.Rest(self.nodes[0])
-        for name in "kept", "bulk", "small":
-            rest.source(name)
-            rest.query(name, "MATCH (t:Thing) RETURN count(t.text) AS n", [name])
-        check(self.push("kept", 20, 100) == "", "elements that are to stay")
-
-    def grow(self):
-        return self.push("bulk", 20, 10000)
-
-    def write(self):
-        return self.push("small", 1, 10)
-
-    def has_all(self):
-        return drasi.Rest(self.nodes[0]).rows("kept") == [{"n": 20}]
 
 
 def fill(nodes, may_hang=False):
@@ -395,64 +196,6 @@ def two_full_followers_of_catalyst_are_named(running):
     refused_by_full_followers(running, Catalyst)
 
 
-def writes_that_catalyst_has_admitted_are_answered(running):
-    """The followers are frozen while their disks fill up, so the leader learns of that too late."""
-    nodes = Catalyst(running, 3, flags=["--raft.election_timeout=6s"])
-    nodes.prepare()
-    leader = nodes.leader()
-    followers = [node for node in nodes.nodes if node is not leader]
-    client, pool = Client(leader.address), ThreadPoolExecutor(9)
-
-    def call(method, request, answer=events_pb.PublishResponse):
-        return client.unary(f"{EVENTS}.{method}", request, answer, 20)
-
-    def begin(method, request):
-        return pool.submit(refusal_of, lambda: call(method, request))
-
-    def admit(request):
-        pending = "catalyst_publish_pending_bytes"
-        before, result = leader.metric(pending), begin("EventService/Publish", request)
-        wait_for("the events' admission", lambda: leader.metric(pending) > before)
-        return result
-
-    def pull():
-        request = events_pb.PullRequest(stream="kept", group="g", wait_ms=10000)
-        taken = call("GroupService/Pull", request, events_pb.PullResponse).deliveries[0]
-        return events_pb.AnswerRequest(stream="kept", group="g", answers=[{"token": taken.token}])
-    ask(leader.address, "groups", "create", "kept/g", "--from", "earliest")
-    ask(leader.address, "groups", "create", "kept/old")
-    acks, events = [pull(), pull()], batch("bulk", range(12), 100)
-    reader = Subscriber([leader.address], "bulk")
-    reader.start()
-    for node in followers:
-        node.server.freeze()
-    nodes.leave_free(0, followers)
-    for n in range(3):  # more than the followers' open segments take
-        admit(batch("small", range(100 + 12 * n, 112 + 12 * n), 250000))
-    calls = [admit(events)]
-    calls += [begin("GroupService/Answer", ack) for ack in acks]
-    for node in followers:
-        node.server.process.send_signal(signal.SIGCONT)
-    calls[0].result()
-    calls += [begin("EventService/Publish", events),
-              begin("StreamService/Purge", events_pb.PurgeStreamRequest(name="kept", keep_events=19)),
-              begin("GroupService/Delete", events_pb.DeleteGroupRequest(stream="kept", name="old"))]
-    names = " and ".join(f"'{node.name}'" for node in followers)
-    for text in (call.result() for call in calls):
-        check(f"no majority has room: the disk is nearly full on {names}" in text, text)
-    check(calls[0].result().startswith("UNAVAILABLE") and "not confirmed" in calls[0].result(),
-          "the producer learns that its events may still be stored")
-    for disk in nodes.disks:
-        disk.free()
-    wait_for("that writes are accepted", lambda: nodes.write() == "", PATIENCE, 0.1)
-    call("EventService/Publish", events)
-    wait_for("the subscriber's events", lambda: reader.error or len(reader.seen) >= 12, PATIENCE)
-    reader.finish()
-    check(reader.seen == [int(d.event.id) for d in stored(client, "bulk")] == list(range(12)),
-          "with room, the events are stored and delivered once")
-    client.close()
-
-
 def store_data(running, kind):
     nodes = kind(running, 3, mib=128)
     nodes.prepare()
@@ -557,6 +300,17 @@ def a_follower_without_room_for_two_stores_catches_up(running):
     wait_for("that it catches up without more room", has_caught_up, PATIENCE, 0.1)
 
 
+def a_start_without_a_free_byte_says_what_to_do(running):
+    for kind in Blueprint, Catalyst:
+        nodes = kind(running, 3)
+        node = nodes.nodes[0]
+        node.stop()
+        nodes.leave_free(0, [node])
+        node.spawn()
+        wait_for("its end", lambda node=node: not node.alive(), PATIENCE, 0.1)
+        check(node.stop() == 1 and "make room and start it again" in node.output(), kind.PROGRAM)
+
+
 def the_folder_moves_to_a_larger_disk(running):
     """The last step of the page."""
     nodes = Blueprint(running, 1)
@@ -577,8 +331,8 @@ main(blueprint_alone, blueprint_as_three, catalyst_alone, catalyst_as_three, dra
      drasi_alone, drasi_as_three, blueprint_and_draco_that_the_latest_release_has_filled,
      an_emptied_store_gives_its_room_back, two_full_followers_are_named,
      two_full_followers_of_catalyst_are_named, two_full_followers_still_store_deletions,
-     writes_that_catalyst_has_admitted_are_answered,
      a_full_follower_catches_up_with_deletions, the_folder_moves_to_a_larger_disk,
+     a_start_without_a_free_byte_says_what_to_do,
      full_followers_of_catalyst, a_full_follower_of_catalyst_beside_a_dead_one,
      a_follower_without_room_for_two_stores_catches_up,
      *[all_that_the_latest_release_has_filled, full_followers_of_draco, full_followers_of_drasi] * ALL)

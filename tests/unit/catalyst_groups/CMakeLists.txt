@@ -17,3 +17,6 @@ chassis_test(NAME catalyst-groups-choose KIND unit SOURCES choose_test.c rig.c
     DEPS base LIBS draft_catalyst_groups)
 chassis_test(NAME catalyst-groups-lease KIND unit SOURCES lease_test.c rig.c
     DEPS base LIBS draft_catalyst_groups)
+chassis_test(NAME catalyst-groups-held-up KIND unit SOURCES held_up_test.c rig.c
+    DEPS base LIBS draft_catalyst_groups)
+target_link_options(test_unit_catalyst_groups_held_up PRIVATE LINKER:--wrap=chassis_streams_append)

@@ -40,12 +40,24 @@ static void on_committed(struct cat_commit *commit)
     on_part(chassis_container_of(commit, struct cat_centre_change, commit), 0, NULL);
 }
 
+static void on_blocked(struct cat_commit *commit, const struct chassis_error *err)
+{
+    struct cat_centre_change *change =
+        chassis_container_of(commit, struct cat_centre_change, commit);
+    cat_done_cb done = change->done;
+    change->done = NULL;
+    if (done != NULL) {
+        done(change->data, err->code, err);
+    }
+}
+
 struct cat_centre_change *cat_centre_commit(struct cat_centre *c, const struct cat_change *rows,
                                             size_t n, cat_done_cb done, void *data,
                                             struct chassis_error *err)
 {
     struct cat_centre_change *change = chassis_base_alloc(sizeof *change);
-    *change = (struct cat_centre_change){{.done = on_committed}, c, 1, done, data};
+    *change =
+        (struct cat_centre_change){{.done = on_committed, .blocked = on_blocked}, c, 1, done, data};
     if (cat_catalog_commit(cat_broker_catalog(c->options.broker), rows, n, &change->commit, err) !=
         0) {
         free(change);
