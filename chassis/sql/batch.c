@@ -1,6 +1,7 @@
 #include "sql/batch.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 enum { WAVE_BYTES = 512 << 10 }; /* half of librdkafka's batch.size, which also counts headers */
 
@@ -81,6 +82,45 @@ int64_t sql_batch_find_last_suspect(const struct sql_batch *b)
         }
     }
     return n > 1 ? last : 0;
+}
+
+/* The longer a refused event has waited, the rarer its attempts. */
+static int64_t choose_retry_ms(const struct sql_outgoing *s, int64_t now_ms)
+{
+    return now_ms + MIN(MAX(now_ms - s->stored_ms, SQL_RETRY_MIN_MS), SQL_RETRY_MAX_MS);
+}
+
+const struct sql_outgoing *sql_batch_hold_refused(struct sql_batch *b, struct sql_holds *holds,
+                                                  int64_t now_ms)
+{
+    struct sql_holds of_batch = {0};
+    const struct sql_outgoing *early = NULL;
+    holds = sql_batch_find_last_suspect(b) != 0 ? &of_batch : holds;
+    for (struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
+        if (s->status == 0 && sql_holds_block(holds, s->key, s->n)) {
+            s->status = CHASSIS_BUSY;
+            early = early != NULL ? early : s;
+        }
+        if (s->status != 0) {
+            sql_holds_add(holds, s->key, s->n);
+            holds->until_ms = holds->until_ms != 0 ? holds->until_ms : choose_retry_ms(s, now_ms);
+        }
+    }
+    sql_holds_clear(&of_batch);
+    return early;
+}
+
+void sql_batch_write_postponements(const struct sql_batch *b, const struct sql_holds *holds,
+                                   int64_t now_ms, struct chassis_buf *script)
+{
+    for (const struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
+        int64_t retry_ms = holds != NULL ? holds->until_ms : choose_retry_ms(s, now_ms);
+        if (s->status != 0 && s->retry_ms != retry_ms) {
+            chassis_buf_printf(
+                script, "UPDATE draft_outbox SET retry_ms = %" PRId64 " WHERE n = %" PRId64 ";",
+                retry_ms, s->n);
+        }
+    }
 }
 
 /* A range costs far less than a list. */

@@ -12,6 +12,7 @@
 #include "sql/holds.h"
 
 enum { SQL_BATCH_EVENTS = 256 };
+enum { SQL_RETRY_MIN_MS = 1000, SQL_RETRY_MAX_MS = 60000 }; /* for an event that was refused */
 
 struct sql_outgoing {
     struct sql_relay *relay;
@@ -40,6 +41,14 @@ static inline bool sql_batch_is_suspicious(int status)
 /* Kafka refuses all records of a request for one bad one. If several were refused so, it returns the
  * number of the last, else 0. */
 int64_t sql_batch_find_last_suspect(const struct sql_batch *b);
+/* Holds the keys of refused events, unless those are suspects. Kafka may refuse an event that needed no
+ * trial, and take a later one. That one stays too, so that it is sent again after it. Returns the first
+ * such event, or NULL. */
+const struct sql_outgoing *sql_batch_hold_refused(struct sql_batch *b, struct sql_holds *holds,
+                                                  int64_t now_ms);
+/* Writes the statements that postpone the events which stay: each by its age, or all as long as `holds`. */
+void sql_batch_write_postponements(const struct sql_batch *b, const struct sql_holds *holds,
+                                   int64_t now_ms, struct chassis_buf *script);
 /* Writes the condition for the numbers that the broker has taken. The batch is not empty. */
 void sql_batch_write_numbers(const struct sql_batch *b, struct chassis_buf *rows);
 /* Adds that the time of storing must match too. A standby that lacks the last events gives their numbers

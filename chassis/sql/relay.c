@@ -31,8 +31,6 @@ enum {
     MEASURE_MIN_MS = 900,
     MEASURE_MAX_MS = 30000,
     MEASURE_EVENTS_PER_MS = 20,
-    RETRY_MIN_MS = 1000, /* for an event that the broker has refused */
-    RETRY_MAX_MS = 60000,
     LATE_MS = 10000,
 };
 
@@ -151,7 +149,7 @@ enum column { COLUMN_N, COLUMN_STORED_MS, COLUMN_RETRY_MS, COLUMN_EVENT, COLUMN_
 static bool must_wait(struct sql_relay *r, const struct sql_outgoing *sent)
 {
     int64_t now_ms = sql_now_ms();
-    bool is_postponed = sent->retry_ms > now_ms && sent->retry_ms <= now_ms + RETRY_MAX_MS;
+    bool is_postponed = sent->retry_ms > now_ms && sent->retry_ms <= now_ms + SQL_RETRY_MAX_MS;
     if (is_postponed && r->holds.until_ms == 0) {
         r->holds.until_ms = sent->retry_ms;
     }
@@ -302,7 +300,7 @@ static int review_holds(struct sql_relay *r, struct sql_wait *wait, struct chass
 {
     const struct sql_holds *holds = &r->holds;
     int64_t left_ms = holds->until_ms - sql_now_ms();
-    bool holds_on = is_in_pass(r) || (left_ms > 0 && left_ms <= RETRY_MAX_MS);
+    bool holds_on = is_in_pass(r) || (left_ms > 0 && left_ms <= SQL_RETRY_MAX_MS);
     int rc = 0;
     if (holds_on && holds->n_rows != 0) {
         struct chassis_sql_result rows = {0};
@@ -401,43 +399,9 @@ static void write_deletion(const struct sql_relay *r, struct chassis_buf *script
     chassis_buf_fini(&rows);
 }
 
-/* The longer a refused event has waited, the rarer its attempts. */
-static int64_t choose_retry_ms(const struct sql_outgoing *s)
-{
-    int64_t now_ms = sql_now_ms();
-    return now_ms + MIN(MAX(now_ms - s->stored_ms, RETRY_MIN_MS), RETRY_MAX_MS);
-}
-
-static void write_postponements(const struct sql_relay *r, struct chassis_buf *script)
-{
-    for (const struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
-        int64_t retry_ms = r->keeps_order ? r->holds.until_ms : choose_retry_ms(s);
-        if (s->status != 0 && s->retry_ms != retry_ms) {
-            chassis_buf_printf(
-                script, "UPDATE draft_outbox SET retry_ms = %" PRId64 " WHERE n = %" PRId64 ";",
-                retry_ms, s->n);
-        }
-    }
-}
-
-/* Holds the keys of refused events, unless those are suspects. Kafka may refuse an event that
- * needed no trial, and take a later one. That one stays too, so that it is sent again after it. */
 static void hold_refused(struct sql_relay *r)
 {
-    struct sql_holds of_batch = {0},
-                     *holds = sql_batch_find_last_suspect(&r->batch) != 0 ? &of_batch : &r->holds;
-    const struct sql_outgoing *early = NULL;
-    for (struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
-        if (s->status == 0 && sql_holds_block(holds, s->key, s->n)) {
-            s->status = CHASSIS_BUSY;
-            early = early != NULL ? early : s;
-        }
-        if (s->status != 0) {
-            sql_holds_add(holds, s->key, s->n);
-            holds->until_ms = holds->until_ms != 0 ? holds->until_ms : choose_retry_ms(s);
-        }
-    }
-    sql_holds_clear(&of_batch);
+    const struct sql_outgoing *early = sql_batch_hold_refused(&r->batch, &r->holds, sql_now_ms());
     if (early != NULL) {
         chassis_log_warn(r->db->log,
                          "Kafka has stored an event before an earlier one of its key, which it "
@@ -475,7 +439,8 @@ static int store_outcome(const struct sql_relay *r, struct sql_slot *slot, struc
                                               : "BEGIN;");
     write_deletion(r, &script);
     if (!r->keeps_order || sql_batch_find_last_suspect(&r->batch) == 0) {
-        write_postponements(r, &script);
+        sql_batch_write_postponements(&r->batch, r->keeps_order ? &r->holds : NULL, sql_now_ms(),
+                                      &script);
     }
     chassis_buf_append_str(&script, relaxed ? "COMMIT; PRAGMA synchronous = FULL" : "COMMIT");
     int rc = sql_script(slot, (const char *)script.data, wait, NULL, why);
