@@ -4,7 +4,6 @@
 #include <sys/param.h>
 
 #include "consensus/node.h"
-#include "consensus/records.h"
 #include "journal/space.h"
 
 void chassis_consensus_set_deletion(struct chassis_consensus *n, const char *command)
@@ -70,6 +69,17 @@ static bool is_full_voter(const struct chassis_consensus *n, const struct peer *
     bool is_full = n->o.records != NULL ? p->health.disk != CHASSIS_ROOM_ENOUGH
                                         : p->health.stores != ACCEPTS_ALL;
     return is_full && p->up && node_votes(n, p->member->id);
+}
+
+/* Whether there is no majority without them. This node has room. */
+static bool needs_full_voters(const struct chassis_consensus *n)
+{
+    unsigned full = 0, well = node_votes(n, n->identity.id);
+    peer_foreach (p, n) {
+        full += is_full_voter(n, p);
+        well += !is_full_voter(n, p) && p->up && node_votes(n, p->member->id);
+    }
+    return well <= node_voters(n) / 2 && well + full > node_voters(n) / 2;
 }
 
 static void append_full_voters(const struct chassis_consensus *n, struct chassis_buf *out)
@@ -145,8 +155,7 @@ void chassis_consensus_describe_disk(struct chassis_consensus *n, struct chassis
 
 bool chassis_consensus_describe_majority(struct chassis_consensus *n, struct chassis_buf *out)
 {
-    if (n->o.records != NULL ? chassis_consensus_admit(n, false, NULL) == 0
-                             : n->space.majority == ACCEPTS_ALL) {
+    if (n->o.records != NULL ? !needs_full_voters(n) : n->space.majority == ACCEPTS_ALL) {
         return false;
     }
     chassis_buf_append_str(out, space_explain_refusal(n));

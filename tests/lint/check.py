@@ -48,7 +48,7 @@ OUTSIDE = {
     r"mosquitto\.h": r"chassis/mqtt/client\.c$",
     r"curl/": r"chassis/fetch/",
     r"libpq-fe\.h": r"services/drasi/postgres/connection\.c$|chassis/sql/engines/postgres",
-    r"nghttp2/": r"chassis/http/(http2|lines)/|tests/",
+    r"nghttp2/": r"chassis/http/(http2/|lines/|protocols/(session_memory|varying))|tests/",
     r"wslay/": r"chassis/websocket/frames\.c$",
     r"zlib\.h": r"chassis/http/protocols/gzip\.c$",
     r"pb(_\w+)?\.h": r"chassis/device/",

@@ -9,9 +9,9 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "http/protocols/gzip.h"
 #include "http/http2/http2.h"
-#include "http/http2/session_memory.h"
+#include "http/protocols/gzip.h"
+#include "http/protocols/session_memory.h"
 
 enum {
     HTTP2_READ_BYTES = 64 << 10,      /* from one connection in one iteration */

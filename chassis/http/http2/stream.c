@@ -2,7 +2,7 @@
 #include "base/array.h"
 #include "base/view.h"
 #include "http/http2/internal.h"
-#include "http/http2/varying.h"
+#include "http/protocols/varying.h"
 #include "rpc/span.h"
 
 enum { POOLED_MAX = 256, POOLED_BUFFER_MAX = 1024, POOLED_FIELDS_MAX = 32 };

@@ -6,8 +6,8 @@
 #include <pthread.h>
 
 #include "base/list.h"
-#include "http/http2/session_memory.h"
 #include "http/lines/reply.h"
+#include "http/protocols/session_memory.h"
 #include "net/connection.h"
 #include "os/timers.h"
 #include "rpc/client/lines.h"

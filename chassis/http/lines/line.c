@@ -11,10 +11,10 @@
 #include "base/assert.h"
 #include "base/base64.h"
 #include "base/bytes.h"
-#include "http/http2/varying.h"
 #include "http/lines/internal.h"
 #include "http/lines/lines.h"
 #include "http/protocols/connect.h"
+#include "http/protocols/varying.h"
 #include "os/os.h"
 
 enum {

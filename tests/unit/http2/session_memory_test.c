@@ -4,7 +4,7 @@
 #include <malloc.h>
 
 #include "base/arena_checks.h"
-#include "http/http2/session_memory.h"
+#include "http/protocols/session_memory.h"
 
 enum { SIZES = 1200 };
 

@@ -4,8 +4,8 @@
  * frees the first. The C library's cache holds only seven of a size, and its slow path takes a lock.
  * Threads: one at a time, that of its sessions. Ownership: it outlives them.
  */
-#ifndef CHASSIS_HTTP_HTTP2_SESSION_MEMORY_H
-#define CHASSIS_HTTP_HTTP2_SESSION_MEMORY_H
+#ifndef CHASSIS_HTTP_PROTOCOLS_SESSION_MEMORY_H
+#define CHASSIS_HTTP_PROTOCOLS_SESSION_MEMORY_H
 
 #include <nghttp2/nghttp2.h>
 

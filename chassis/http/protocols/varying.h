@@ -1,6 +1,6 @@
 /* Header fields whose value differs in every call, such as the id of a trace. */
-#ifndef CHASSIS_HTTP_HTTP2_VARYING_H
-#define CHASSIS_HTTP_HTTP2_VARYING_H
+#ifndef CHASSIS_HTTP_PROTOCOLS_VARYING_H
+#define CHASSIS_HTTP_PROTOCOLS_VARYING_H
 
 #include <nghttp2/nghttp2.h>
 

@@ -1,4 +1,4 @@
-#include "http/http2/session_memory.h"
+#include "http/protocols/session_memory.h"
 
 #include <malloc.h>
 #include <stdlib.h>
