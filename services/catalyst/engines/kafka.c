@@ -144,7 +144,7 @@ static int backend_connect(const struct cat_engine_plugin_options *options,
     static const char *const properties[] = {
         "enable.auto.commit", "false",
         "auto.offset.reset", "error",
-        "group.id", "catalyst",
+        "group.id", KAFKA_OWNERS, /* it never joins, and commits only claims */
         "fetch.wait.max.ms", "20",
         "queued.max.messages.kbytes", AHEAD_KIB,
         "queued.min.messages", AHEAD_MESSAGES,

@@ -292,75 +292,58 @@ rd_kafka_resp_err_t cat_kafka_topic_delete(rd_kafka_t *rk, const char *topic)
     return request_end(&r, error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART ? 0 : error);
 }
 
-/* ---- claims ---- */
+/* ---- claims ----
+ *
+ * `rk` is a consumer of the group of owners. The admin API is not used for a group: librdkafka uses freed
+ * memory when a coordinator comes back after such a request has timed out. */
 
-static struct request claim_request_begin(rd_kafka_t *rk)
+static rd_kafka_topic_partition_list_t *list_partition(const char *topic)
 {
-    char text[256];
-    struct request r = request_begin(rk, -1);
-    rd_kafka_AdminOptions_set_request_timeout(r.options, CAT_REMOTE_CHECK_MS, text, sizeof text);
-    return r;
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+    rd_kafka_topic_partition_list_add(list, topic, KAFKA_PARTITION);
+    return list;
 }
 
-/* The one partition in the answer about a group. */
-static rd_kafka_resp_err_t partition_of(const rd_kafka_group_result_t **groups, size_t n,
-                                        const rd_kafka_topic_partition_t **ret_partition)
+/* The library reports a missing right on the group once, and then only waits for a coordinator. */
+static rd_kafka_resp_err_t explain_timeout(rd_kafka_t *rk)
 {
-    if (n > 0 && rd_kafka_group_result_error(groups[0]) != NULL) {
-        return rd_kafka_error_code(rd_kafka_group_result_error(groups[0]));
-    }
-    const rd_kafka_topic_partition_list_t *list =
-        n > 0 ? rd_kafka_group_result_partitions(groups[0]) : NULL;
-    *ret_partition = list != NULL && list->cnt > 0 ? &list->elems[0] : NULL;
-    return *ret_partition != NULL ? (*ret_partition)->err : RD_KAFKA_RESP_ERR__BAD_MSG;
+    rd_kafka_queue_t *queue = rd_kafka_queue_get_consumer(rk);
+    rd_kafka_event_t *event = rd_kafka_queue_poll(queue, 0);
+    rd_kafka_resp_err_t error = event != NULL ? rd_kafka_event_error(event) : 0;
+    rd_kafka_event_destroy(event);
+    rd_kafka_queue_destroy(queue);
+    return error != 0 ? error : RD_KAFKA_RESP_ERR__TIMED_OUT;
 }
 
 rd_kafka_resp_err_t cat_kafka_topic_get_claim(rd_kafka_t *rk, const char *topic,
                                               char ret_claim[CAT_REMOTE_CLAIM_MAX])
 {
-    size_t n = 0;
-    const rd_kafka_topic_partition_t *found = NULL;
-    struct request r = claim_request_begin(rk);
-    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
-    rd_kafka_topic_partition_list_add(list, topic, KAFKA_PARTITION);
-    rd_kafka_ListConsumerGroupOffsets_t *which =
-        rd_kafka_ListConsumerGroupOffsets_new(KAFKA_OWNERS, list);
-    rd_kafka_ListConsumerGroupOffsets(rk, &which, 1, r.options, r.queue);
-    rd_kafka_ListConsumerGroupOffsets_destroy(which);
-    rd_kafka_topic_partition_list_destroy(list);
-    rd_kafka_resp_err_t error = request_wait(&r);
-    if (error == 0) {
-        const rd_kafka_group_result_t **groups =
-            rd_kafka_ListConsumerGroupOffsets_result_groups(r.answer, &n);
-        error = partition_of(groups, n, &found);
-    }
-    bool some = error == 0 && found != NULL && found->metadata != NULL;
+    rd_kafka_topic_partition_list_t *list = list_partition(topic);
+    const rd_kafka_topic_partition_t *found = list->elems;
+    rd_kafka_resp_err_t error = rd_kafka_committed(rk, list, CAT_REMOTE_CHECK_MS);
+    error = error == RD_KAFKA_RESP_ERR__TIMED_OUT ? explain_timeout(rk) : error;
+    error = error != 0 ? error : found->err;
+    bool some = error == 0 && found->metadata != NULL;
     snprintf(ret_claim, CAT_REMOTE_CLAIM_MAX, "%.*s", some ? (int)found->metadata_size : 0,
              some ? (const char *)found->metadata : "");
-    return request_end(&r, error);
+    rd_kafka_topic_partition_list_destroy(list);
+    return error;
 }
 
 rd_kafka_resp_err_t cat_kafka_topic_set_claim(rd_kafka_t *rk, const char *topic, const char *claim)
 {
-    size_t n = 0;
-    const rd_kafka_topic_partition_t *done = NULL;
-    struct request r = claim_request_begin(rk);
-    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
-    rd_kafka_topic_partition_t *own =
-        rd_kafka_topic_partition_list_add(list, topic, KAFKA_PARTITION);
-    own->offset = 0;
-    own->metadata = chassis_base_strdup(claim); /* freed with the list */
-    own->metadata_size = strlen(claim);
-    rd_kafka_AlterConsumerGroupOffsets_t *change =
-        rd_kafka_AlterConsumerGroupOffsets_new(KAFKA_OWNERS, list);
-    rd_kafka_AlterConsumerGroupOffsets(rk, &change, 1, r.options, r.queue);
-    rd_kafka_AlterConsumerGroupOffsets_destroy(change);
-    rd_kafka_topic_partition_list_destroy(list);
-    rd_kafka_resp_err_t error = request_wait(&r);
+    rd_kafka_topic_partition_list_t *list = list_partition(topic);
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
+    list->elems->offset = 0;
+    list->elems->metadata = chassis_base_strdup(claim); /* freed with the list */
+    list->elems->metadata_size = strlen(claim);
+    rd_kafka_resp_err_t error = rd_kafka_commit_queue(rk, list, queue, NULL, NULL);
     if (error == 0) {
-        const rd_kafka_group_result_t **groups =
-            rd_kafka_AlterConsumerGroupOffsets_result_groups(r.answer, &n);
-        error = partition_of(groups, n, &done);
+        rd_kafka_event_t *answer = rd_kafka_queue_poll(queue, CAT_REMOTE_CHECK_MS);
+        error = answer != NULL ? rd_kafka_event_error(answer) : RD_KAFKA_RESP_ERR__TIMED_OUT;
+        rd_kafka_event_destroy(answer);
     }
-    return request_end(&r, error);
+    rd_kafka_queue_destroy(queue);
+    rd_kafka_topic_partition_list_destroy(list);
+    return error;
 }

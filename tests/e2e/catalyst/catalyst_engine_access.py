@@ -87,6 +87,21 @@ def nothing_is_removed_while_the_claim_cannot_be_read(running):
     wait_for("the owner's purge", lambda: topic.low == 1)
 
 
+def the_coordinator_of_the_claims_comes_back(running):
+    """The C library fills freed memory, so that librdkafka cannot use it unnoticed."""
+    broker = running.add(kafka.Broker())
+    coordinator = running.add(kafka.Broker(beside=broker))
+    broker.of_groups = coordinator.of_groups = coordinator
+    coordinator.hangs_up = True
+    catalyst = catalyst_on(running, "kafka", broker.url,
+                           env={"GLIBC_TUNABLES": "glibc.malloc.tcache_count=0:glibc.malloc.perturb=165"})
+    wait_for("a stream", lambda: create(catalyst, "kafka").code == 0, 90)
+    wait_for("the check", lambda: "'far' has a claim that cannot be read" in readyz(catalyst)[1], 60)
+    coordinator.hangs_up = False
+    wait_for("the claim", lambda: not catalyst.alive() or broker.topics["draft-far"].commits, 60)
+    check(catalyst.alive() and produce(catalyst, 1).code == 0, "it goes on")
+
+
 def a_copy_of_a_catalyst_is_noticed(running):
     nats = running.add(Nats()).start()
     first, copy = (catalyst_on(running, "nats", nats.url) for _ in range(2))
@@ -240,7 +255,7 @@ def an_idle_reader_of_kafka_fetches_little_ahead(running):
 
 if __name__ == "__main__":
     main(a_stream_has_one_catalyst, a_copy_of_a_catalyst_is_noticed,
-         nothing_is_removed_while_the_claim_cannot_be_read,
+         nothing_is_removed_while_the_claim_cannot_be_read, the_coordinator_of_the_claims_comes_back,
          an_old_stream_is_claimed_and_keeps_its_description, a_stream_that_is_away_is_named_in_readyz,
          streams_on_a_cluster_have_three_replicas, a_topic_has_three_replicas_or_a_warning,
          nats_takes_tls_and_a_login, a_password_of_nats_may_have_any_character,

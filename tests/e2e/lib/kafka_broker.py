@@ -86,6 +86,8 @@ class Broker(socketserver.ThreadingTCPServer):
         self.script = []  # for the next Produce requests: (is it stored?, error code)
         self.down = 0  # brokers of the cluster that the metadata lacks
         self.group_error = 0  # the answer to questions about a group's offsets
+        self.of_groups = self.cluster[0]  # their coordinator
+        self.hangs_up = False  # on each new connection
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def remove(self):
@@ -93,6 +95,8 @@ class Broker(socketserver.ThreadingTCPServer):
         self.server_close()
 
     def finish_request(self, request, client_address):
+        if self.hangs_up:
+            return
         let_in = self.login is None
         try:
             request = self.tls.wrap_socket(request, server_side=True) if self.tls else request
@@ -135,7 +139,7 @@ class Broker(socketserver.ThreadingTCPServer):
         return pack("hA", 35 if r.version else 0, [pack("hhh", key, 0, v) for key, (_, v) in APIS.items()])
 
     def coordinator(self, _):
-        return pack("hiSi", 0, 1, *self.cluster[0].server_address)
+        return pack("hiSi", 0, 1 + self.cluster.index(self.of_groups), *self.of_groups.server_address)
 
     def producer_id(self, _):
         return pack("ihqh", 0, 0, 7, 0)
