@@ -123,7 +123,7 @@ static int ask_for_members(rd_kafka_t *rk, const char *topic, struct kafka_start
     rd_kafka_AdminOptions_t *options =
         rd_kafka_AdminOptions_new(rk, RD_KAFKA_ADMIN_OP_DESCRIBECONSUMERGROUPS);
     /* The longest that the library allows. It uses freed memory if the coordinator comes back after the
-     * request has timed out, so the wait below gives up instead. */
+     * request has timed out, so the wait below gives up instead. That covers an outage of an hour. */
     (void)rd_kafka_AdminOptions_set_request_timeout(options, 3600 * 1000, NULL, 0);
     rd_kafka_DescribeConsumerGroups(rk, &start->group, 1, options, queue);
     rd_kafka_event_t *answer = rd_kafka_queue_poll(queue, TIMEOUT_MS);

@@ -145,6 +145,7 @@ static int backend_connect(const struct cat_engine_plugin_options *options,
         "enable.auto.commit", "false",
         "auto.offset.reset", "error",
         "group.id", KAFKA_OWNERS, /* it never joins, and commits only claims */
+        "session.timeout.ms", "3000", /* for so long a claim waits for a coordinator */
         "fetch.wait.max.ms", "20",
         "queued.max.messages.kbytes", AHEAD_KIB,
         "queued.min.messages", AHEAD_MESSAGES,
