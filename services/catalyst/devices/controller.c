@@ -281,7 +281,7 @@ void cat_device_remove(struct cat_devices *all, const char *name, cat_done_cb do
     struct chassis_error err = {0};
     struct cat_device *d = cat_device_find(all, name);
     int rc = check_idle(d, &err);
-    if (d == NULL || (d->row.removed && !d->dirty)) {
+    if (d == NULL || (rc == 0 && d->row.removed && !d->dirty)) {
         rc = chassis_error_set(&err, CHASSIS_NOT_FOUND, "no device '%.80s'", name);
     } else if (rc == 0) {
         d->row.removed = d->dirty = true;

@@ -80,7 +80,7 @@ def their_callers_are_answered(running):
     nodes.expect_names(nodes.begin(PUBLISH, events).result())
     check("MiB, so look for other files too" in nodes.write(), "a refusal says how little the data take")
     for command in ("streams purge kept --keep 19", "streams purge kept --keep 18", "groups delete kept/old",
-                    "devices remove sensor", "sites class remove shop"):
+                    *["devices remove sensor", "sites class remove shop"] * 2):
         nodes.expect_names(dctl(address, *command.split()).err)
     nodes.make_room()
     nodes.call(PUBLISH, events)

@@ -165,8 +165,8 @@ int cat_centre_remove_class(struct cat_centre *c, const char *name, cat_done_cb 
                             struct chassis_error *err)
 {
     struct cat_site_class *class = cat_centre_class(c, name, err);
-    if (class == NULL) {
-        return err->code;
+    if (class == NULL) { /* an earlier removal may not be stored yet */
+        return cat_catalog_explain_wait(cat_broker_catalog(c->options.broker), err);
     }
     if (class->n_sites != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
@@ -301,7 +301,10 @@ int cat_centre_remove(struct cat_centre *c, const char *name, cat_done_cb done, 
     struct cat_site *site = cat_centre_site(c, name, err);
     const struct cat_change rows[] = {{.kind = CAT_ROW_SITE, .key = chassis_view_str(name)},
                                       {.kind = CAT_ROW_SITE_STATE, .key = chassis_view_str(name)}};
-    if (site == NULL || cat_centre_commit(c, rows, ARRAY_LEN(rows), done, data, err) == NULL) {
+    if (site == NULL) { /* as for a class */
+        return cat_catalog_explain_wait(cat_broker_catalog(c->options.broker), err);
+    }
+    if (cat_centre_commit(c, rows, ARRAY_LEN(rows), done, data, err) == NULL) {
         return err->code;
     }
     chassis_log_info(c->options.log, "site removed", chassis_f_str("site", name));
