@@ -105,13 +105,15 @@ TAKES_DEAD_STACK int chassis_sql_emit(struct chassis_sql *txn, const char *type,
                                       const char *subject, const void *message,
                                       struct chassis_error *err)
 {
+    struct chassis_error why = {0};
+    if (broker_check_texts(type, subject, DEAD_STACK(), __func__, &why) != 0) {
+        return fail_transaction(txn, &why, err);
+    }
     struct chassis_event event = {.type = chassis_view_str(type),
                                   .subject = chassis_view_str(subject)};
-    struct chassis_error why = {0};
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
-    int rc = broker_check_texts(type, subject, DEAD_STACK(), __func__, &why);
-    rc = rc == 0 ? broker_set_data(&event, message, DEAD_STACK(), &arena, &why) : rc;
+    int rc = broker_set_data(&event, message, DEAD_STACK(), &arena, &why);
     if (rc == 0) {
         rc = chassis_sql_publish(txn, &event, err);
     } else {
