@@ -38,6 +38,7 @@ struct member {
     struct kafka_group *group;
     struct kafka_client *client, *prober;
     struct kafka_origin *origin; /* it outlasts a membership */
+    struct kafka_request request;
     rd_kafka_queue_t *events, *commits;
     rd_kafka_topic_t *topic; /* only without a group */
     struct kafka_filters own;
@@ -191,8 +192,10 @@ static int prepare_offer(struct member *m, struct chassis_error *err)
 {
     struct kafka_group *g = m->group;
     CHASSIS_TRY(find_origin(m, err));
-    struct kafka_start start = {
-        .group = g->id, .origin = m->origin, .retired_types = &g->context->settings.retired_types};
+    struct kafka_start start = {.group = g->id,
+                                .origin = m->origin,
+                                .request = &m->request,
+                                .retired_types = &g->context->settings.retired_types};
     kafka_filters_init(&start.wanted);
     kafka_filters_merge(&start.wanted, chassis_buf_view(&m->own.text), NULL);
     pthread_mutex_lock(&g->mutex);
@@ -386,7 +389,7 @@ static void await_wake(struct kafka_group *g, uint64_t until_ns)
     }
 }
 
-/* Returns 0 when the subscriptions have changed, or the client's fatal error. */
+/* Returns 0 when the subscriptions have changed, or why the client must be replaced. */
 static int consume_events(struct member *m, struct chassis_error *err)
 {
     struct kafka_group *g = m->group;
@@ -403,6 +406,7 @@ static int consume_events(struct member *m, struct chassis_error *err)
         }
         poll_client(m, 0);
         uint64_t now_ns = chassis_os_monotonic_ns();
+        CHASSIS_TRY(kafka_request_check(&m->request, now_ns, err));
         if (now_ns >= m->tick_ns) {
             run_tick(m, now_ns);
         }
@@ -514,6 +518,7 @@ static void leave_group(struct member *m)
         rd_kafka_queue_destroy(m->events);
         rd_kafka_queue_destroy(m->commits);
     }
+    kafka_request_drop(&m->request);
     set_gauges(m, (const int64_t[GAUGES]){0});
     kafka_client_close(m->client, CLOSE_MS);
 }
@@ -547,18 +552,20 @@ static int run_client(struct member *m, struct chassis_error *err)
     return rc;
 }
 
-static void run_membership(struct member *m)
+/* A failure is that of the next member too, until it has its partitions. */
+static void run_membership(struct member *m, struct chassis_error *failure)
 {
     struct kafka_group *g = m->group;
     open_gauges(m);
-    struct chassis_error failure = {0};
-    int rc = open_prober(m, &failure);
+    m->join_failure = *failure;
+    *failure = (struct chassis_error){0};
+    int rc = open_prober(m, failure);
     if (rc == 0) {
-        rc = run_client(m, &failure);
+        rc = run_client(m, failure);
         close_prober(m);
     }
     if (rc != 0) {
-        m->join_failure = failure;
+        m->join_failure = *failure;
         report_problems(m, chassis_os_monotonic_ns());
         await_wake(g, time_after(RETRY_MS));
     }
@@ -567,13 +574,14 @@ static void run_membership(struct member *m)
 void kafka_member_run(struct kafka_group *g)
 {
     struct kafka_origin origin = {0};
+    struct chassis_error failure = {0};
     for (bool subscribed = true; subscribed;) {
         struct member m = {
             .group = g, .origin = &origin, .fetcher.group = g, .unassigned_ns = time_after(0)};
         kafka_filters_init(&m.own);
         subscribed = await_subscriptions(g, &m.own);
         if (subscribed) {
-            run_membership(&m);
+            run_membership(&m, &failure);
         }
         kafka_filters_fini(&m.own);
         chassis_buf_fini(&m.note);

@@ -4,8 +4,14 @@
 
 #include "base/assert.h"
 #include "base/view.h"
+#include "os/os.h"
 
-enum { TIMEOUT_MS = 3000, ORIGIN_TIMEOUT_MS = 1000 };
+enum {
+    TIMEOUT_MS = 3000,
+    ORIGIN_TIMEOUT_MS = 1000,
+    LATE_MS = 15000, /* a first request also connects and logs in, which a slow link prolongs */
+    LIBRARY_TIMEOUT_MS = 3600 * 1000, /* the longest that it allows */
+};
 
 static void ask_for_ends(struct kafka_origin *origin, rd_kafka_t *rk, const char *topic)
 {
@@ -115,22 +121,51 @@ static int read_members(rd_kafka_event_t *answer, const char *topic, struct kafk
     return 0;
 }
 
+void kafka_request_drop(struct kafka_request *request)
+{
+    if (request->answers != NULL) {
+        rd_kafka_queue_destroy(request->answers);
+        request->answers = NULL;
+    }
+}
+
+int kafka_request_check(struct kafka_request *request, uint64_t now_ns, struct chassis_error *err)
+{
+    if (request->answers != NULL && rd_kafka_queue_length(request->answers) != 0) {
+        kafka_request_drop(request);
+    }
+    return request->answers != NULL && now_ns > request->sent_ns + LATE_MS * CHASSIS_NS_PER_MS
+               ? chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                   "the group's coordinator has not answered for %d s",
+                                   LATE_MS / 1000)
+               : 0;
+}
+
+static void send_request(rd_kafka_t *rk, const char *group, struct kafka_request *request)
+{
+    CHASSIS_ASSERT(request->answers == NULL);
+    *request = (struct kafka_request){rd_kafka_queue_new(rk), chassis_os_monotonic_ns()};
+    rd_kafka_AdminOptions_t *options =
+        rd_kafka_AdminOptions_new(rk, RD_KAFKA_ADMIN_OP_DESCRIBECONSUMERGROUPS);
+    (void)rd_kafka_AdminOptions_set_request_timeout(options, LIBRARY_TIMEOUT_MS, NULL, 0);
+    rd_kafka_DescribeConsumerGroups(rk, &group, 1, options, request->answers);
+    rd_kafka_AdminOptions_destroy(options);
+}
+
 /* Adds the filters of the present members. A member that joins later causes a new assignment. */
 static int ask_for_members(rd_kafka_t *rk, const char *topic, struct kafka_start *start,
                            struct chassis_error *err)
 {
-    rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
-    rd_kafka_AdminOptions_t *options =
-        rd_kafka_AdminOptions_new(rk, RD_KAFKA_ADMIN_OP_DESCRIBECONSUMERGROUPS);
-    /* The longest that the library allows. It uses freed memory if the coordinator comes back after the
-     * request has timed out, so the wait below gives up instead. That covers an outage of an hour. */
-    (void)rd_kafka_AdminOptions_set_request_timeout(options, 3600 * 1000, NULL, 0);
-    rd_kafka_DescribeConsumerGroups(rk, &start->group, 1, options, queue);
-    rd_kafka_event_t *answer = rd_kafka_queue_poll(queue, TIMEOUT_MS);
+    rd_kafka_event_t *answer = NULL;
+    if (start->request->answers == NULL) {
+        send_request(rk, start->group, start->request);
+        answer = rd_kafka_queue_poll(start->request->answers, TIMEOUT_MS);
+    }
     int rc = read_members(answer, topic, start, err);
-    rd_kafka_event_destroy(answer);
-    rd_kafka_AdminOptions_destroy(options);
-    rd_kafka_queue_destroy(queue);
+    if (answer != NULL) {
+        rd_kafka_event_destroy(answer);
+        kafka_request_drop(start->request);
+    }
     return rc;
 }
 

@@ -14,7 +14,8 @@ DEFAULTS = {"retention.ms": "604800000", "retention.bytes": "-1", "cleanup.polic
 APIS = {0: ("produce", 3), 1: ("fetch", 4), 2: ("offsets", 1), 3: ("metadata", 4), 10: ("coordinator", 0),
         8: ("commit", 2), 9: ("committed", 1), 17: ("handshake", 1), 36: ("authenticate", 0),
         18: ("versions", 0), 19: ("create", 4), 20: ("delete", 1), 21: ("trim", 0), 22: ("producer_id", 0),
-        32: ("describe", 1), 33: ("alter", 0)}
+        32: ("describe", 1), 33: ("alter", 0), 11: ("join", 0), 12: ("heartbeat", 0), 13: ("leave", 0),
+        14: ("sync", 0), 15: ("members", 0)}
 
 
 def scram_refusal():
@@ -88,6 +89,8 @@ class Broker(socketserver.ThreadingTCPServer):
         self.group_error = 0  # the answer to questions about a group's offsets
         self.of_groups = self.cluster[0]  # their coordinator
         self.hangs_up = False  # on each new connection
+        self.searches = self.joins = self.describes = 0  # requests for a group's coordinator and members
+        self.after_join = self.before_describe = lambda: None
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def remove(self):
@@ -135,10 +138,31 @@ class Broker(socketserver.ThreadingTCPServer):
         return pack("A", [pack("SA", name, [pack("iqSh", 0, 0 if metadata else -1, metadata,
                                                  self.group_error)])])
 
+    def join(self, r):
+        """Each member is alone in its group."""
+        protocol, subscription = r.take("SiSSiSB")[5:]
+        self.joins += 1
+        self.after_join()
+        return pack("hiSSSA", 0, self.joins, protocol, "me", "me", [pack("SB", "me", subscription)])
+
+    def sync(self, r):
+        return pack("hB", 0, r.take("SiSiSB")[5])
+
+    def heartbeat(self, _):
+        return pack("h", 0)
+
+    leave = heartbeat
+
+    def members(self, r):
+        self.describes += 1
+        self.before_describe()
+        return pack("A", [pack("hSSSSA", 0, r.take("iS")[1], "Stable", "consumer", "range", [])])
+
     def versions(self, r):
         return pack("hA", 35 if r.version else 0, [pack("hhh", key, 0, v) for key, (_, v) in APIS.items()])
 
     def coordinator(self, _):
+        self.searches += 1
         return pack("hiSi", 0, 1 + self.cluster.index(self.of_groups), *self.of_groups.server_address)
 
     def producer_id(self, _):

@@ -1,0 +1,68 @@
+#!/usr/bin/python3
+"""A subscriber whose coordinator fails just after it has assigned the partitions."""
+import lib  # noqa: F401
+import kafka_broker
+from couriers import KEY, PATIENCE, Courier
+from e2e import check, main, run, wait_for
+
+FILL_FREED = "glibc.malloc.tcache_count=0:glibc.malloc.perturb=165"  # so that a use of it is noticed
+
+
+def prepare(running):
+    """Returns a service that has not started, and the coordinator of its group."""
+    broker = running.add(kafka_broker.Broker())
+    coordinator = running.add(kafka_broker.Broker(beside=broker))
+    broker.of_groups = coordinator.of_groups = coordinator
+    broker.topics |= {name: kafka_broker.Topic({}) for name in ("orders", "dead-letters")}
+    shop = Courier("shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", types="*", group="billing")
+    shop.env["GLIBC_TUNABLES"] = FILL_FREED
+    return running.add(shop), coordinator
+
+
+def list_threads(shop):
+    return run(["ps", "-L", "-o", "comm=", "-p", str(shop.server.pid)]).out.split()
+
+
+def check_delivery(shop):
+    wait_for("its partition", lambda: not shop.alive() or shop.gauge("partitions") == 1, PATIENCE)
+    shop.publish("changed", b"1")
+    check(shop.event()["data"] == b"1", "events arrive")
+    shop.wait_healthy()
+
+
+def a_client_without_an_answer_is_replaced(running):
+    shop, coordinator = prepare(running)
+    broker = coordinator.cluster[0]
+    coordinator.after_join = lambda: setattr(coordinator, "hangs_up", True)
+    shop.start(PATIENCE).reports("subscriptions", "list its members: no answer")
+    shop.reports("subscriptions", "coordinator has not answered for 15 s")
+    before = broker.searches
+    wait_for("the new client's search for it", lambda: broker.searches > before + 2, PATIENCE)
+    check("gets no events" in shop.problems().get("subscriptions", ""), "the check still fails")
+    wait_for("the old client's end", lambda: "kafka-close" not in list_threads(shop), PATIENCE)
+    coordinator.after_join, coordinator.hangs_up = lambda: None, False
+    check_delivery(shop)
+    check(coordinator.joins == 2, "the group has seen a second member")
+
+
+def a_late_answer_costs_no_rebalance(running):
+    shop, coordinator = prepare(running)
+    is_late = [True]
+    coordinator.before_describe = lambda: coordinator.changed.wait_for(lambda: not is_late, PATIENCE)
+    shop.start(PATIENCE).reports("subscriptions", "list its members: no answer")
+    with coordinator.changed:
+        is_late.clear()
+        coordinator.changed.notify_all()
+    check_delivery(shop)
+    check((coordinator.joins, coordinator.describes) == (1, 2), "the same member has asked again")
+
+
+def it_stops_while_it_waits_for_the_answer(running):
+    shop, coordinator = prepare(running)
+    coordinator.after_join = lambda: setattr(coordinator, "hangs_up", True)
+    shop.start(PATIENCE).reports("subscriptions", "list its members: no answer")
+    check(shop.stop() == 0, "it ends in order")
+
+
+main(a_client_without_an_answer_is_replaced, a_late_answer_costs_no_rebalance,
+     it_stops_while_it_waits_for_the_answer)
