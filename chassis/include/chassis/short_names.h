@@ -40,6 +40,7 @@
  * tests of a Debug build still see it in a handler's first 16 and latest 16 literals, and AddressSanitizer sees
  * the rest. Nor can a service see it if the function was inlined. The target chassis::chassis prevents that in C,
  * with gcc and from clang 16. STRICT does so with any clang. A coroutine's stack must not be a local array.
+ * A key or an event's text is refused also if its length is 0, which may have been read from the dead variable.
  *
  * A literal gives each field that is zero its default, so a string of proto3 is "". A required number of
  * proto2 stays as it is. An optional field that is not zero counts as set. Give an optional number

@@ -149,6 +149,48 @@ SLIP(local_as_cache_key)
     return chassis_cache_delete(cache, chassis_view(text, 4), err);
 }
 
+SLIP(local_as_read_key)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_cache_get(cache, chassis_view(text, 4), 1000, NULL, NULL, NULL, err);
+}
+
+SLIP(local_as_written_key)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_cache_set(cache, chassis_view(text, 4), chassis_view("a", 1), 1000, err);
+}
+
+SLIP(local_as_typed_key)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_cache_get_message_(cache, text, 1000, NULL, NULL, NULL, NULL, err);
+}
+
+SLIP(local_as_read_record)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_record_get(self, NULL, text, NULL, NULL, NULL, err);
+}
+
+SLIP(local_as_deleted_record)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_record_delete(self, NULL, text, NULL, err);
+}
+
+SLIP(local_as_listed_records)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_record_list(self, NULL, text, NULL, NULL, NULL, NULL, err);
+}
+
 SLIP(local_as_record_key)
 {
     char *text;
@@ -198,6 +240,18 @@ static int publish_local(struct chassis_sql *txn, void *data, struct chassis_err
 SLIP(local_in_outbox)
 {
     return chassis_sql_transaction(db, publish_local, NULL, err);
+}
+
+static int emit_local(struct chassis_sql *txn, void *data, struct chassis_error *err)
+{
+    char *text;
+    put_local_text(&text);
+    return chassis_sql_emit(txn, "paid", text, till_Bill(), err);
+}
+
+SLIP(local_as_subject_in_outbox)
+{
+    return chassis_sql_transaction(db, emit_local, NULL, err);
 }
 
 SLIP(local_in_command)
