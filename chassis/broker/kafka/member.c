@@ -37,8 +37,8 @@ struct member {
     enum member_state state;
     struct kafka_group *group;
     struct kafka_client *client, *prober;
-    struct kafka_origin *origin; /* it outlasts a membership */
-    struct kafka_request request;
+    struct kafka_origin *origin;  /* it outlasts a membership */
+    struct kafka_listing listing; /* by the prober, whose end costs the group no rebalance */
     rd_kafka_queue_t *events, *commits;
     rd_kafka_topic_t *topic; /* only without a group */
     struct kafka_filters own;
@@ -194,7 +194,7 @@ static int prepare_offer(struct member *m, struct chassis_error *err)
     CHASSIS_TRY(find_origin(m, err));
     struct kafka_start start = {.group = g->id,
                                 .origin = m->origin,
-                                .request = &m->request,
+                                .listing = &m->listing,
                                 .retired_types = &g->context->settings.retired_types};
     kafka_filters_init(&start.wanted);
     kafka_filters_merge(&start.wanted, chassis_buf_view(&m->own.text), NULL);
@@ -337,6 +337,29 @@ static void report_problems(struct member *m, uint64_t now_ns)
 
 /* --- the loop --- */
 
+static void close_prober(struct member *m)
+{
+    if (m->prober != NULL) {
+        kafka_listing_fini(&m->listing);
+        rd_kafka_topic_destroy(m->fetcher.probed);
+        kafka_client_close(m->prober, CLOSE_MS);
+    }
+}
+
+/* If that fails, the present one stays. */
+static int renew_prober(struct member *m, struct chassis_error *err)
+{
+    CHASSIS_ASSERT(m->fetcher.n_sources == 0);
+    struct kafka_client *prober;
+    CHASSIS_TRY(kafka_probe_open_client(m->group->context, &prober, err));
+    close_prober(m);
+    m->prober = prober;
+    m->listing = (struct kafka_listing){.rk = prober->rk};
+    m->fetcher.probed = rd_kafka_topic_new(prober->rk, m->group->topic, NULL);
+    CHASSIS_ASSERT(m->fetcher.probed != NULL);
+    return 0;
+}
+
 /* Runs the library's callbacks. Records never come this way. */
 static void poll_client(struct member *m, int wait_ms)
 {
@@ -389,7 +412,7 @@ static void await_wake(struct kafka_group *g, uint64_t until_ns)
     }
 }
 
-/* Returns 0 when the subscriptions have changed, or why the client must be replaced. */
+/* Returns 0 when the subscriptions have changed, or the client's fatal error. */
 static int consume_events(struct member *m, struct chassis_error *err)
 {
     struct kafka_group *g = m->group;
@@ -406,7 +429,7 @@ static int consume_events(struct member *m, struct chassis_error *err)
         }
         poll_client(m, 0);
         uint64_t now_ns = chassis_os_monotonic_ns();
-        CHASSIS_TRY(kafka_request_check(&m->request, now_ns, err));
+        CHASSIS_TRY(kafka_listing_tend(&m->listing, now_ns) ? 0 : renew_prober(m, err));
         if (now_ns >= m->tick_ns) {
             run_tick(m, now_ns);
         }
@@ -447,20 +470,6 @@ static int open_client(struct member *m, struct chassis_error *err)
     int rc = kafka_client_open(g->context, RD_KAFKA_CONSUMER, conf, properties, m, &m->client, err);
     chassis_buf_fini(&id);
     return rc;
-}
-
-static int open_prober(struct member *m, struct chassis_error *err)
-{
-    CHASSIS_TRY(kafka_probe_open_client(m->group->context, &m->prober, err));
-    m->fetcher.probed = rd_kafka_topic_new(m->prober->rk, m->group->topic, NULL);
-    CHASSIS_ASSERT(m->fetcher.probed != NULL);
-    return 0;
-}
-
-static void close_prober(struct member *m)
-{
-    rd_kafka_topic_destroy(m->fetcher.probed);
-    kafka_client_close(m->prober, CLOSE_MS);
 }
 
 static bool excuses_reset(void *member, const char *text)
@@ -518,7 +527,6 @@ static void leave_group(struct member *m)
         rd_kafka_queue_destroy(m->events);
         rd_kafka_queue_destroy(m->commits);
     }
-    kafka_request_drop(&m->request);
     set_gauges(m, (const int64_t[GAUGES]){0});
     kafka_client_close(m->client, CLOSE_MS);
 }
@@ -552,20 +560,18 @@ static int run_client(struct member *m, struct chassis_error *err)
     return rc;
 }
 
-/* A failure is that of the next member too, until it has its partitions. */
-static void run_membership(struct member *m, struct chassis_error *failure)
+static void run_membership(struct member *m)
 {
     struct kafka_group *g = m->group;
     open_gauges(m);
-    m->join_failure = *failure;
-    *failure = (struct chassis_error){0};
-    int rc = open_prober(m, failure);
+    struct chassis_error failure = {0};
+    int rc = renew_prober(m, &failure);
     if (rc == 0) {
-        rc = run_client(m, failure);
+        rc = run_client(m, &failure);
         close_prober(m);
     }
     if (rc != 0) {
-        m->join_failure = *failure;
+        m->join_failure = failure;
         report_problems(m, chassis_os_monotonic_ns());
         await_wake(g, time_after(RETRY_MS));
     }
@@ -574,14 +580,13 @@ static void run_membership(struct member *m, struct chassis_error *failure)
 void kafka_member_run(struct kafka_group *g)
 {
     struct kafka_origin origin = {0};
-    struct chassis_error failure = {0};
     for (bool subscribed = true; subscribed;) {
         struct member m = {
             .group = g, .origin = &origin, .fetcher.group = g, .unassigned_ns = time_after(0)};
         kafka_filters_init(&m.own);
         subscribed = await_subscriptions(g, &m.own);
         if (subscribed) {
-            run_membership(&m, &failure);
+            run_membership(&m);
         }
         kafka_filters_fini(&m.own);
         chassis_buf_fini(&m.note);

@@ -9,7 +9,7 @@
 enum {
     TIMEOUT_MS = 3000,
     ORIGIN_TIMEOUT_MS = 1000,
-    LATE_MS = 15000, /* a first request also connects and logs in, which a slow link prolongs */
+    LISTING_MS = 15000, /* a first request also connects and logs in, which a slow link prolongs */
     LIBRARY_TIMEOUT_MS = 3600 * 1000, /* the longest that it allows */
 };
 
@@ -103,6 +103,9 @@ static int read_members(rd_kafka_event_t *answer, const char *topic, struct kafk
     for (size_t i = 0; i < n; i++) {
         const rd_kafka_error_t *error = rd_kafka_ConsumerGroupDescription_error(groups[i]);
         if (error != NULL) {
+            if (rd_kafka_error_code(error) == RD_KAFKA_RESP_ERR_NOT_COORDINATOR) {
+                start->listing->until_ns = chassis_os_monotonic_ns();
+            }
             return chassis_error_set(err, CHASSIS_UNAVAILABLE, "list its members: %s",
                                      rd_kafka_error_string(error));
         }
@@ -121,50 +124,52 @@ static int read_members(rd_kafka_event_t *answer, const char *topic, struct kafk
     return 0;
 }
 
-void kafka_request_drop(struct kafka_request *request)
+void kafka_listing_fini(struct kafka_listing *listing)
 {
-    if (request->answers != NULL) {
-        rd_kafka_queue_destroy(request->answers);
-        request->answers = NULL;
+    if (listing->answers != NULL) {
+        rd_kafka_queue_destroy(listing->answers);
+        listing->answers = NULL;
     }
 }
 
-int kafka_request_check(struct kafka_request *request, uint64_t now_ns, struct chassis_error *err)
+bool kafka_listing_tend(struct kafka_listing *listing, uint64_t now_ns)
 {
-    if (request->answers != NULL && rd_kafka_queue_length(request->answers) != 0) {
-        kafka_request_drop(request);
+    if (listing->answers != NULL && rd_kafka_queue_length(listing->answers) != 0) {
+        kafka_listing_fini(listing);
     }
-    return request->answers != NULL && now_ns > request->sent_ns + LATE_MS * CHASSIS_NS_PER_MS
-               ? chassis_error_set(err, CHASSIS_UNAVAILABLE,
-                                   "the group's coordinator has not answered for %d s",
-                                   LATE_MS / 1000)
-               : 0;
+    return listing->until_ns == 0 || now_ns < listing->until_ns;
 }
 
-static void send_request(rd_kafka_t *rk, const char *group, struct kafka_request *request)
+static void send_request(struct kafka_listing *listing, const char *group)
 {
-    CHASSIS_ASSERT(request->answers == NULL);
-    *request = (struct kafka_request){rd_kafka_queue_new(rk), chassis_os_monotonic_ns()};
+    CHASSIS_ASSERT(listing->answers == NULL);
+    listing->answers = rd_kafka_queue_new(listing->rk);
+    if (listing->until_ns == 0) {
+        listing->until_ns = chassis_os_monotonic_ns() + LISTING_MS * CHASSIS_NS_PER_MS;
+    }
     rd_kafka_AdminOptions_t *options =
-        rd_kafka_AdminOptions_new(rk, RD_KAFKA_ADMIN_OP_DESCRIBECONSUMERGROUPS);
+        rd_kafka_AdminOptions_new(listing->rk, RD_KAFKA_ADMIN_OP_DESCRIBECONSUMERGROUPS);
     (void)rd_kafka_AdminOptions_set_request_timeout(options, LIBRARY_TIMEOUT_MS, NULL, 0);
-    rd_kafka_DescribeConsumerGroups(rk, &group, 1, options, request->answers);
+    rd_kafka_DescribeConsumerGroups(listing->rk, &group, 1, options, listing->answers);
     rd_kafka_AdminOptions_destroy(options);
 }
 
 /* Adds the filters of the present members. A member that joins later causes a new assignment. */
-static int ask_for_members(rd_kafka_t *rk, const char *topic, struct kafka_start *start,
-                           struct chassis_error *err)
+static int ask_for_members(const char *topic, struct kafka_start *start, struct chassis_error *err)
 {
+    struct kafka_listing *listing = start->listing;
     rd_kafka_event_t *answer = NULL;
-    if (start->request->answers == NULL) {
-        send_request(rk, start->group, start->request);
-        answer = rd_kafka_queue_poll(start->request->answers, TIMEOUT_MS);
+    if (listing->answers == NULL) {
+        send_request(listing, start->group);
+        answer = rd_kafka_queue_poll(listing->answers, TIMEOUT_MS);
     }
     int rc = read_members(answer, topic, start, err);
     if (answer != NULL) {
         rd_kafka_event_destroy(answer);
-        kafka_request_drop(start->request);
+        kafka_listing_fini(listing);
+    }
+    if (rc == 0) {
+        listing->until_ns = 0;
     }
     return rc;
 }
@@ -272,7 +277,7 @@ int kafka_start_find(rd_kafka_t *rk, struct kafka_start *start,
         partitions->elems[i].offset = RD_KAFKA_OFFSET_INVALID;
     }
     if (start->group != NULL) {
-        CHASSIS_TRY(ask_for_members(rk, partitions->elems[0].topic, start, err));
+        CHASSIS_TRY(ask_for_members(partitions->elems[0].topic, start, err));
         CHASSIS_TRY(ask_for_commits(rk, start, partitions, err));
     }
     CHASSIS_TRY(start->beginning.since_ms != 0

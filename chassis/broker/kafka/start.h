@@ -22,23 +22,25 @@ int kafka_origin_find(struct kafka_origin *origin, rd_kafka_t *rk, rd_kafka_topi
 /* Kafka has an offset of the partition. If it loses that, the partition is read whole. */
 void kafka_origin_note_commit(struct kafka_origin *origin, int32_t partition);
 
-/* A client's request for the members of its group, until Kafka has answered. librdkafka uses freed memory
- * if a coordinator comes back after such a request has timed out. So the client must end before that. */
-struct kafka_request {
-    rd_kafka_queue_t *answers; /* NULL = there is none */
-    uint64_t sent_ns;
+/* A client's requests for the members of a group, one at a time. If they fail, the client must be replaced.
+ * librdkafka uses freed memory if a coordinator comes back after one has timed out. And it keeps asking a
+ * broker that is no longer the coordinator. */
+struct kafka_listing {
+    rd_kafka_t *rk;
+    rd_kafka_queue_t *answers; /* NULL = no request is open */
+    uint64_t until_ns; /* the client's end, unless a request succeeds; 0 = none has failed */
 };
 
-/* Drops an answer that has come late, as the group may have changed. Fails once the client must end. */
-int kafka_request_check(struct kafka_request *request, uint64_t now_ns, struct chassis_error *err);
+/* Drops an answer that has come late, as the group may have changed. False once the client must end. */
+bool kafka_listing_tend(struct kafka_listing *listing, uint64_t now_ns);
 /* Before the client ends. */
-void kafka_request_drop(struct kafka_request *request);
+void kafka_listing_fini(struct kafka_listing *listing);
 
 struct kafka_start {
     const char *group; /* NULL = none */
     const struct chassis_config_list *retired_types;
     struct kafka_origin *origin;
-    struct kafka_request *request;
+    struct kafka_listing *listing;
     /* The caller gives its own values, and gets those of the group. */
     struct kafka_beginning beginning;
     struct kafka_filters wanted;

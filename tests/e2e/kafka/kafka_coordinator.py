@@ -19,8 +19,10 @@ def prepare(running):
     return running.add(shop), coordinator
 
 
-def list_threads(shop):
-    return run(["ps", "-L", "-o", "comm=", "-p", str(shop.server.pid)]).out.split()
+def list_clients(shop):
+    """librdkafka has a main thread for each."""
+    lines = run(["ps", "-L", "-o", "lwp=,comm=", "-p", str(shop.server.pid)]).out.splitlines()
+    return {line for line in lines if "rdk:main" in line}
 
 
 def check_delivery(shop):
@@ -32,17 +34,27 @@ def check_delivery(shop):
 
 def a_client_without_an_answer_is_replaced(running):
     shop, coordinator = prepare(running)
-    broker = coordinator.cluster[0]
     coordinator.after_join = lambda: setattr(coordinator, "hangs_up", True)
     shop.start(PATIENCE).reports("subscriptions", "list its members: no answer")
-    shop.reports("subscriptions", "coordinator has not answered for 15 s")
-    before = broker.searches
-    wait_for("the new client's search for it", lambda: broker.searches > before + 2, PATIENCE)
+    clients = list_clients(shop)
+    wait_for("the client's end", lambda: clients - list_clients(shop), 60, 0.5)
     check("gets no events" in shop.problems().get("subscriptions", ""), "the check still fails")
-    wait_for("the old client's end", lambda: "kafka-close" not in list_threads(shop), PATIENCE)
-    coordinator.after_join, coordinator.hangs_up = lambda: None, False
+    coordinator.hangs_up = False
     check_delivery(shop)
-    check(coordinator.joins == 2, "the group has seen a second member")
+    check(coordinator.joins == 1, "the group has had no rebalance")
+
+
+def a_coordinator_that_has_moved_is_found(running):
+    shop, coordinator = prepare(running)
+    broker = coordinator.cluster[0]
+
+    def move():
+        broker.of_groups = coordinator.of_groups = broker
+    coordinator.before_describe = move
+    shop.start(PATIENCE)
+    wait_for("a request to the new coordinator", lambda: broker.describes, 60)
+    check_delivery(shop)
+    check(coordinator.describes == 1, "the old one was asked once")
 
 
 def a_late_answer_costs_no_rebalance(running):
@@ -65,4 +77,4 @@ def it_stops_while_it_waits_for_the_answer(running):
 
 
 main(a_client_without_an_answer_is_replaced, a_late_answer_costs_no_rebalance,
-     it_stops_while_it_waits_for_the_answer)
+     a_coordinator_that_has_moved_is_found, it_stops_while_it_waits_for_the_answer)

@@ -7,7 +7,7 @@ import threading
 
 UNKNOWN_TOPIC, LEADER_NOT_AVAILABLE, INVALID_TOPIC, TOO_LARGE = 3, 5, 17, 10
 OUT_OF_RANGE, OUT_OF_ORDER, DUPLICATE, UNKNOWN_ERROR, BAD_LOGIN = 1, 45, 46, -1, 58
-TOO_MANY_REPLICAS = 38
+TOO_MANY_REPLICAS, NOT_COORDINATOR = 38, 16
 DEFAULTS = {"retention.ms": "604800000", "retention.bytes": "-1", "cleanup.policy": "delete",
             "max.message.bytes": "1048588", "min.insync.replicas": "1"}
 # API key: (method, the newest version, which is the one that is understood)
@@ -89,7 +89,7 @@ class Broker(socketserver.ThreadingTCPServer):
         self.group_error = 0  # the answer to questions about a group's offsets
         self.of_groups = self.cluster[0]  # their coordinator
         self.hangs_up = False  # on each new connection
-        self.searches = self.joins = self.describes = 0  # requests for a group's coordinator and members
+        self.joins = self.describes = 0  # requests to join a group, and to list its members
         self.after_join = self.before_describe = lambda: None
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -149,20 +149,20 @@ class Broker(socketserver.ThreadingTCPServer):
         return pack("hB", 0, r.take("SiSiSB")[5])
 
     def heartbeat(self, _):
-        return pack("h", 0)
+        return pack("h", 0 if self.of_groups is self else NOT_COORDINATOR)
 
     leave = heartbeat
 
     def members(self, r):
         self.describes += 1
         self.before_describe()
-        return pack("A", [pack("hSSSSA", 0, r.take("iS")[1], "Stable", "consumer", "range", [])])
+        error = 0 if self.of_groups is self else NOT_COORDINATOR
+        return pack("A", [pack("hSSSSA", error, r.take("iS")[1], "Stable", "consumer", "range", [])])
 
     def versions(self, r):
         return pack("hA", 35 if r.version else 0, [pack("hhh", key, 0, v) for key, (_, v) in APIS.items()])
 
     def coordinator(self, _):
-        self.searches += 1
         return pack("hiSi", 0, 1 + self.cluster.index(self.of_groups), *self.of_groups.server_address)
 
     def producer_id(self, _):
