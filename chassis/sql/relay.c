@@ -321,7 +321,7 @@ static int review_holds(struct sql_relay *r, struct sql_wait *wait, struct chass
     return rc;
 }
 
-/* While a batch is unanswered. Kafka's client cannot take it back, so whatever another process sent
+/* Until a batch is settled. Kafka's client cannot take it back, so whatever another process sent
  * would come before it. */
 static void tend_lock(struct sql_relay *r, struct sql_wait *wait)
 {
@@ -451,11 +451,23 @@ static int store_outcome(const struct sql_relay *r, struct sql_slot *slot, struc
     return rc;
 }
 
-/* If it fails, the batch stays for the next step. */
+/* The next holder may have read only a key's older events, so a deletion needs the lock. */
+static bool must_keep_lock(const struct sql_relay *r)
+{
+    return r->keeps_order && r->batch.n != 0;
+}
+
+/* If it fails, the batch stays for the next step. On Kafka, one whose lock is lost is sent again. */
 static int settle_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
 {
     struct sql_slot *slot = NULL;
     if (r->keeps_order) {
+        tend_lock(r, wait);
+        if (r->lock == NULL) {
+            r->batch.n = 0;
+            sql_holds_clear(&r->holds);
+            return 0;
+        }
         hold_refused(r);
     }
     int rc = sql_take(r->db->writers, wait, &slot, why);
@@ -467,8 +479,8 @@ static int settle_batch(struct sql_relay *r, struct sql_wait *wait, struct chass
         note_held_rows(r);
     }
     r->batch.n = rc == 0 ? 0 : r->batch.n;
-    if (!is_in_pass(r) ||
-        chassis_os_monotonic_ns() - r->locked_ns > RELOCK_MS * CHASSIS_NS_PER_MS) {
+    bool is_old = chassis_os_monotonic_ns() - r->locked_ns > RELOCK_MS * CHASSIS_NS_PER_MS;
+    if (!must_keep_lock(r) && (!is_in_pass(r) || is_old)) {
         unlock(r);
     }
     return rc;
@@ -557,7 +569,7 @@ enum sql_relay_state sql_relay_step(struct sql_relay *r)
                          chassis_f_str("database", r->db->name), chassis_f_code(rc),
                          chassis_f_err(&why));
     }
-    if (rc != 0 && r->unanswered == 0) {
+    if (rc != 0 && r->unanswered == 0 && !must_keep_lock(r)) {
         end_pass(r);
     }
     r->failure = rc != 0 ? why : (struct chassis_error){0};

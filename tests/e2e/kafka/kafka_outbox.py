@@ -32,6 +32,25 @@ def a_lost_lock_is_logged_also_after_the_answer(running):
     check(shop.output().count(WARNING) == 1, "the loss is logged once, and the outbox goes on")
 
 
+def only_the_holder_of_the_lock_deletes_events(running):
+    broker, postgres = running.add(kafka_broker.Broker()), running.add(postgres_server.Postgres())
+    topic = broker.topics["orders"] = kafka_broker.Topic({})
+    shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders",
+                 f"--databases.main.url=postgres://drasi@127.0.0.1:{postgres.port}/shop",
+                 pgpassword=postgres_server.PASSWORD, sql=1)
+    postgres.sql("CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''pinned''; END'")
+    postgres.sql("CREATE TRIGGER pin BEFORE DELETE ON draft_outbox FOR EACH ROW EXECUTE FUNCTION refuse()")
+    shop.publish("changed", b"1", subject="a", outbox=1)
+    shop.reports("database_main", "the outbox cannot be relayed")
+    check(topic.high == 1, "the event is sent, and its deletion fails")
+    ended = postgres.sql("SELECT pg_terminate_backend(pid, 60000) FROM pg_locks WHERE locktype = 'advisory'")
+    check(ended == "t", "the lock was kept")
+    wait_for("that the event is sent again under a new lock", lambda: topic.high == 2, PATIENCE)
+    postgres.sql("DROP TRIGGER pin ON draft_outbox")
+    wait_for("its deletion", lambda: not postgres.sql("SELECT n FROM draft_outbox"), PATIENCE)
+    check(topic.high == 2, "a failed deletion alone repeats nothing")
+
+
 def refuse_the_second_of_three(running, size, *flags):
     """Returns the service, and the numbers of the key's events as they were stored."""
     broker, postgres = running.add(kafka_broker.Broker()), running.add(postgres_server.Postgres())
@@ -70,4 +89,5 @@ def a_refused_request_is_logged_once(running):
 
 
 main(a_lost_lock_is_logged_also_after_the_answer, a_refused_request_is_logged_once,
-     large_events_wait_for_their_predecessor, an_overtaken_event_is_logged)
+     large_events_wait_for_their_predecessor, an_overtaken_event_is_logged,
+     only_the_holder_of_the_lock_deletes_events)
