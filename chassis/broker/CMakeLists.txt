@@ -14,8 +14,8 @@ if(NOT DRAFT_BROKER_kafka_FOUND)
     draft_leave_out("the plugin broker-kafka" "librdkafka 2")
     return()
 endif()
-draft_plugin(broker-kafka kafka/client.c kafka/fetch.c kafka/group.c kafka/member.c kafka/monitor.c
-    kafka/plugin.c kafka/probe.c kafka/producer.c kafka/start.c)
+draft_plugin(broker-kafka kafka/client.c kafka/fetch.c kafka/gauges.c kafka/group.c kafka/member.c
+    kafka/monitor.c kafka/plugin.c kafka/probe.c kafka/producer.c kafka/start.c)
 set_target_properties(${DRAFT_GUEST}broker-kafka PROPERTIES C_VISIBILITY_PRESET hidden)
 target_link_options(${DRAFT_GUEST}broker-kafka PRIVATE -Wl,--exclude-libs,ALL)
 target_link_libraries(${DRAFT_GUEST}broker-kafka PRIVATE draft_broker_kafka_rules draft_kafka_connection chassis_os

@@ -4,11 +4,13 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
 
 #include "base/assert.h"
 #include "broker/kafka/fetch.h"
+#include "broker/kafka/gauges.h"
 #include "broker/kafka/start.h"
 #include "os/os.h"
 
@@ -31,8 +33,6 @@ enum member_state {
     MEMBER_LEAVING,
 };
 
-enum gauge { GAUGE_LAG, GAUGE_PARTITIONS, GAUGE_BEHIND, GAUGE_SKIPPED, GAUGES };
-
 struct member {
     enum member_state state;
     struct kafka_group *group;
@@ -52,8 +52,7 @@ struct member {
     rd_kafka_resp_err_t commit_error;
     uint64_t committed_ns; /* when Kafka last had all positions */
 
-    struct chassis_gauge *gauges[GAUGES];
-    int64_t shares[GAUGES]; /* several subscriptions without a group add to the same gauges */
+    struct kafka_gauges gauges;
 };
 
 static uint64_t time_after(uint64_t ms)
@@ -271,30 +270,16 @@ static void offer_new_partitions(struct member *m)
 
 /* --- health --- */
 
-static void open_gauges(struct member *m)
+/* The library only logs that it cannot reach the coordinator, and tries again. */
+static void note_connection(struct member *m)
 {
-    static const char *const texts[GAUGES][2] = {
-        {"chassis_broker_lag_events",
-         "Records in this member's partitions of Kafka that it has not finished."},
-        {"chassis_broker_partitions", "Partitions of Kafka that this member reads."},
-        {"chassis_broker_partitions_behind",
-         "Partitions of Kafka in which this member is more than 5 minutes behind."},
-        {"chassis_broker_skipped_backlog_events",
-         "Records of Kafka that this member has skipped in the last hour for lack of an offset."}};
-    const struct kafka_group *g = m->group;
-    const struct chassis_label labels[] = {{"topic", g->topic},
-                                           {"group", g->name != NULL ? g->name : ""}};
-    for (size_t i = 0; i < GAUGES; i++) {
-        m->gauges[i] = g->context->host->gauge(texts[i][0], texts[i][1], labels, 2);
+    char text[KAFKA_TEXT_SIZE];
+    if (m->state == MEMBER_WAIT_ASSIGNMENT &&
+        kafka_connection_get_failure(m->client->connection, text) &&
+        strstr(text, "GroupCoordinator") != NULL) {
+        chassis_error_set(&m->join_failure, CHASSIS_UNAVAILABLE, "%s", text);
     }
-}
-
-static void set_gauges(struct member *m, const int64_t shares[GAUGES])
-{
-    for (size_t i = 0; i < GAUGES; i++) {
-        m->group->context->host->gauge_add(m->gauges[i], shares[i] - m->shares[i]);
-        m->shares[i] = shares[i];
-    }
+    kafka_connection_forget_failure(m->client->connection);
 }
 
 static void report_problems(struct member *m, uint64_t now_ns)
@@ -322,7 +307,7 @@ static void report_problems(struct member *m, uint64_t now_ns)
         kafka_add_problem(&why, "the group '%s' cannot commit its offsets: %s", name,
                           m->commit_error != 0 ? rd_kafka_err2str(m->commit_error) : "no answer");
     }
-    if (m->shares[GAUGE_BEHIND] != 0) {
+    if (m->gauges.shares[KAFKA_GAUGE_BEHIND] != 0) {
         kafka_add_problem(&why,
                           "a subscription to '%s' is more than 5 minutes behind: raise its "
                           "parallel, or add instances",
@@ -392,12 +377,13 @@ static void run_tick(struct member *m, uint64_t now_ns)
     kafka_fetcher_check(&m->fetcher, now_ns);
     kafka_connection_renew_login(m->client->connection);
     kafka_connection_renew_login(m->prober->connection);
-    const int64_t shares[GAUGES] = {[GAUGE_LAG] = kafka_fetcher_count_lag(&m->fetcher),
-                                    [GAUGE_PARTITIONS] = (int64_t)m->fetcher.n_sources,
-                                    [GAUGE_BEHIND] =
-                                        kafka_fetcher_count_behind(&m->fetcher, now_ns),
-                                    [GAUGE_SKIPPED] = kafka_group_review(m->group, now_ns)};
-    set_gauges(m, shares);
+    const int64_t shares[KAFKA_GAUGES] = {
+        [KAFKA_GAUGE_LAG] = kafka_fetcher_count_lag(&m->fetcher),
+        [KAFKA_GAUGE_PARTITIONS] = (int64_t)m->fetcher.n_sources,
+        [KAFKA_GAUGE_BEHIND] = kafka_fetcher_count_behind(&m->fetcher, now_ns),
+        [KAFKA_GAUGE_SKIPPED] = kafka_group_review(m->group, now_ns)};
+    kafka_gauges_set(&m->gauges, shares);
+    note_connection(m);
     report_problems(m, now_ns);
     m->tick_ns = now_ns + TICK_MS * CHASSIS_NS_PER_MS;
 }
@@ -527,7 +513,7 @@ static void leave_group(struct member *m)
         rd_kafka_queue_destroy(m->events);
         rd_kafka_queue_destroy(m->commits);
     }
-    set_gauges(m, (const int64_t[GAUGES]){0});
+    kafka_gauges_set(&m->gauges, (const int64_t[KAFKA_GAUGES]){0});
     kafka_client_close(m->client, CLOSE_MS);
 }
 
@@ -563,7 +549,7 @@ static int run_client(struct member *m, struct chassis_error *err)
 static void run_membership(struct member *m)
 {
     struct kafka_group *g = m->group;
-    open_gauges(m);
+    kafka_gauges_open(&m->gauges, g);
     struct chassis_error failure = {0};
     int rc = renew_prober(m, &failure);
     if (rc == 0) {

@@ -3,7 +3,7 @@
 import lib  # noqa: F401
 import kafka_broker
 from couriers import KEY, PATIENCE, Courier
-from e2e import check, main, run, wait_for
+from e2e import check, main, processes, run, wait_for
 
 FILL_FREED = "glibc.malloc.tcache_count=0:glibc.malloc.perturb=165"  # so that a use of it is noticed
 
@@ -69,6 +69,15 @@ def a_late_answer_costs_no_rebalance(running):
     check((coordinator.joins, coordinator.describes) == (1, 2), "the same member has asked again")
 
 
+def a_wrong_address_of_the_coordinator_is_named(running):
+    shop, coordinator = prepare(running)
+    right, wrong = coordinator.server_address, processes.held_address()
+    coordinator.server_address = right[0], int(wrong.rpartition(":")[2])
+    shop.start(PATIENCE)
+    wait_for("the check", lambda: wrong in shop.problems().get("subscriptions", ""), 45)
+    check("gets no events" in shop.problems()["subscriptions"], shop.problems()["subscriptions"])
+
+
 def it_stops_while_it_waits_for_the_answer(running):
     shop, coordinator = prepare(running)
     coordinator.after_join = lambda: setattr(coordinator, "hangs_up", True)
@@ -77,4 +86,5 @@ def it_stops_while_it_waits_for_the_answer(running):
 
 
 main(a_client_without_an_answer_is_replaced, a_late_answer_costs_no_rebalance,
-     a_coordinator_that_has_moved_is_found, it_stops_while_it_waits_for_the_answer)
+     a_coordinator_that_has_moved_is_found, a_wrong_address_of_the_coordinator_is_named,
+     it_stops_while_it_waits_for_the_answer)
