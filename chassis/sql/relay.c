@@ -50,10 +50,10 @@ struct sql_relay {
     int64_t singly_until; /* the events up to this number are sent one by one */
     struct sql_sent kept;
     atomic_size_t unanswered;
-    atomic_bool has_logged_suspect; /* of this wave */
-    atomic_bool wanted;             /* the table may have events that are due */
-    struct chassis_error failure;   /* of the last step */
-    atomic_bool failing;
+    atomic_bool has_logged_suspect;   /* of this wave */
+    atomic_bool wanted;               /* the table may have events that are due */
+    struct chassis_error failure;     /* of the last step */
+    atomic_bool failing, has_refused; /* the latter since the outbox was last empty */
     struct chassis_gauge *events, *age;
     struct chassis_counter *published, *refused;
 };
@@ -123,6 +123,7 @@ static void note_answer(struct sql_outgoing *sent, int status, const char *text)
         chassis_counter_add(r->published, 1);
     } else if (status != CHASSIS_SHUTTING_DOWN) {
         chassis_counter_add(r->refused, 1);
+        r->has_refused = true;
     }
     if (status != 0 && status != CHASSIS_SHUTTING_DOWN && text != NULL) {
         chassis_log_warn(r->db->log, "the broker refuses an event: it stays in the outbox",
@@ -517,6 +518,7 @@ static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error
         if (rc == 0) {
             r->measured_ns = chassis_os_monotonic_ns();
             chassis_gauge_set(r->events, rows.cells[0].i64);
+            r->has_refused = r->has_refused && rows.cells[0].i64 != 0;
             chassis_gauge_set(r->age,
                               rows.cells[1].i64 < now_ms ? (now_ms - rows.cells[1].i64) / 1000 : 0);
         }
@@ -586,8 +588,9 @@ void sql_relay_problems(struct sql_relay *r, struct chassis_buf *ret_why)
         chassis_buf_printf(ret_why, "%" PRId64 " events wait in the outbox: set brokers.%s.url",
                            events, r->db->c->brokers[0].plugin->kind);
     } else if (chassis_gauge_value(r->age) * 1000 >= LATE_MS) {
-        chassis_buf_printf(ret_why,
-                           "%" PRId64 " events wait in the outbox, the oldest for %" PRId64 " s",
-                           events, chassis_gauge_value(r->age));
+        chassis_buf_printf(
+            ret_why, "%" PRId64 " events wait in the outbox, the oldest for %" PRId64 " s%s",
+            events, chassis_gauge_value(r->age),
+            r->has_refused ? ": the broker has refused one, and the log says why" : "");
     }
 }

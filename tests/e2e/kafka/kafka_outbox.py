@@ -51,6 +51,15 @@ def only_the_holder_of_the_lock_deletes_events(running):
     check(topic.high == 2, "a failed deletion alone repeats nothing")
 
 
+def the_check_tells_a_refusal_from_an_outage(running):
+    broker = running.add(kafka_broker.Broker())
+    broker.topics["orders"] = kafka_broker.Topic({})
+    shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", sql=1)
+    shop.publish("changed", subject="a", orderId=1, outbox=1)
+    shop.reports("database_main", "wait in the outbox")
+    check("has refused one" in shop.problems()["database_main"], "it points to the refusal")
+
+
 def refuse_the_second_of_three(running, size, *flags):
     """Returns the service, and the numbers of the key's events as they were stored."""
     broker, postgres = running.add(kafka_broker.Broker()), running.add(postgres_server.Postgres())
@@ -90,4 +99,4 @@ def a_refused_request_is_logged_once(running):
 
 main(a_lost_lock_is_logged_also_after_the_answer, a_refused_request_is_logged_once,
      large_events_wait_for_their_predecessor, an_overtaken_event_is_logged,
-     only_the_holder_of_the_lock_deletes_events)
+     only_the_holder_of_the_lock_deletes_events, the_check_tells_a_refusal_from_an_outage)
