@@ -199,6 +199,9 @@ static void send_waiting(struct producer *p)
             b->done = false;
             world_call(send_now, b);
         }
+        if (b->publish.status == CHASSIS_BUSY) { /* the service's queue stalls too */
+            return;
+        }
     }
 }
 
