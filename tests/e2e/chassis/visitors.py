@@ -144,7 +144,8 @@ def slow_clients_keep_their_calls(running):
     check([len(list(stream)) for stream in streams] == [pieces - seconds] * 3, "grpcio reads all")
     for which, curl in uploads.items():
         check(curl.wait(200) == 0, f"curl sends all: {which}")
-    check([call.code().name for call in calls] == ["OK"] * 3, "grpcio sends all")
+    ends = [(call.code().name, call.details()) for call in calls]
+    check([code for code, _ in ends] == ["OK"] * 3, f"grpcio sends all: {ends}")
     result = site.await_result()
     check(result == [str(pieces * 10000)] * len(site.ways) + ["200"] * len(uplinks), f"Chromium: {result}")
     check(not any("cut off" in service.output() for service in site.services), "nobody was cut off")
