@@ -15,7 +15,9 @@ class Caller(Client):
     """A channel with a small window. Answers are their sizes. It ends with the case."""
 
     def __init__(self, running, address):
+        # The backoff is also the limit of an attempt to connect, which may pass a slow uplink.
         super().__init__(address, options=[("grpc.http2.bdp_probe", 0),
+                                           ("grpc.min_reconnect_backoff_ms", 20000),
                                            ("grpc.use_local_subchannel_pool", 1)])
         self.remove = self.close
         running.add(self)
