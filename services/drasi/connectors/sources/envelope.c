@@ -180,7 +180,8 @@ static bool is_routed(const struct reading *r)
 {
     struct chassis_view key = r->envelope->key;
     const char *table = strrchr(r->table, '.'), *topic = r->envelope->topic;
-    if (table == NULL || memmem(key.data, key.len, "__dbz__", strlen("__dbz__")) != NULL) {
+    if (table == NULL ||
+        (key.len != 0 && memmem(key.data, key.len, "__dbz__", strlen("__dbz__")) != NULL)) {
         return true;
     }
     struct chassis_view places[] = {source_text(r, "schema", "iodebeziumschema"),
