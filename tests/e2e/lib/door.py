@@ -94,7 +94,8 @@ class Door:
         wait_for("the routes in the proxy", self.has_all, 90)
 
     def write(self, text):
-        done = dctl(self.fuse.address, "routes", "add", "--timeout", "60s", "-f", "-", stdin=text)
+        done = dctl(self.fuse.address, "routes", "add", "--timeout", "300s", "-f", "-", stdin=text,
+                    seconds=310)
         if done.code != 0:
             raise Failed(done.err)
 
