@@ -15,9 +15,7 @@
 
 #include "broker/broker.h"
 #include "broker/kafka/settings.h"
-#include "sql/batch.h"
-#include "sql/internal.h"
-#include "sql/sent.h"
+#include "sql/relay.h"
 
 enum {
     BATCH_EVENTS = SQL_BATCH_EVENTS,
@@ -32,30 +30,6 @@ enum {
     MEASURE_MAX_MS = 30000,
     MEASURE_EVENTS_PER_MS = 20,
     LATE_MS = 10000,
-};
-
-struct sql_relay {
-    struct sql_database *db;
-    struct chassis_broker *broker; /* NULL = it has no URL */
-    struct chassis_buf lock_name;
-    struct sql_slot *lock; /* NULL = not held */
-    bool has_sent;         /* under that lock */
-    uint64_t locked_ns, sent_ns, measured_ns;
-    int64_t cursor, last; /* the pass has sent up to `cursor`, and is over at `last` */
-    int64_t distance;     /* between the numbers of the last read, on average */
-    struct sql_batch batch;
-    struct chassis_arena arena; /* has the events of the batch */
-    bool keeps_order;           /* of each key */
-    struct sql_holds holds;
-    int64_t singly_until; /* the events up to this number are sent one by one */
-    struct sql_sent kept;
-    atomic_size_t unanswered;
-    atomic_bool has_logged_suspect;   /* of this wave */
-    atomic_bool wanted;               /* the table may have events that are due */
-    struct chassis_error failure;     /* of the last step */
-    atomic_bool failing, has_refused; /* the latter since the outbox was last empty */
-    struct chassis_gauge *events, *age;
-    struct chassis_counter *published, *refused;
 };
 
 struct sql_relay *sql_relay_new(struct sql_database *db)
@@ -390,68 +364,6 @@ static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle
     return rc;
 }
 
-static void write_deletion(const struct sql_relay *r, struct chassis_buf *script)
-{
-    struct chassis_buf rows = {0};
-    sql_batch_write_numbers(&r->batch, &rows);
-    sql_batch_write_times(&r->batch, &rows);
-    sql_sent_write_copy(&r->kept, r->db, (const char *)rows.data, script);
-    chassis_buf_printf(script, "DELETE FROM draft_outbox WHERE %s;", (const char *)rows.data);
-    chassis_buf_fini(&rows);
-}
-
-static void hold_refused(struct sql_relay *r)
-{
-    const struct sql_outgoing *early = sql_batch_hold_refused(&r->batch, &r->holds, sql_now_ms());
-    if (early != NULL) {
-        chassis_log_warn(r->db->log,
-                         "Kafka has stored an event before an earlier one of its key, which it "
-                         "refused: both are sent again in order, but an inbox skips the repetition",
-                         chassis_f_str("database", r->db->name), chassis_f_i64("n", early->n));
-    }
-}
-
-/* After the outcome is stored. Suspects are not postponed, but sent again one by one. */
-static void note_held_rows(struct sql_relay *r)
-{
-    int64_t suspect = sql_batch_find_last_suspect(&r->batch);
-    if (suspect != 0) {
-        r->singly_until = suspect;
-        r->cursor = r->batch.items->n - 1; /* a new pass would try all earlier ones again */
-        return;
-    }
-    for (const struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
-        if (s->status != 0) {
-            r->holds.n_rows++;
-            r->holds.last = MAX(r->holds.last, s->n);
-        }
-    }
-}
-
-/* The commit is not synced, because a lost deletion only repeats events. A connection to SQLite that
- * may have been left in that mode is closed. */
-static int store_outcome(const struct sql_relay *r, struct sql_slot *slot, struct sql_wait *wait,
-                         struct chassis_error *why)
-{
-    bool remote = r->db->engine->remote, relaxed = !remote && !r->db->in_memory;
-    struct chassis_buf script = {0};
-    chassis_buf_append_str(&script, remote    ? "BEGIN; SET LOCAL synchronous_commit = off;"
-                                    : relaxed ? "PRAGMA synchronous = NORMAL; BEGIN;"
-                                              : "BEGIN;");
-    write_deletion(r, &script);
-    if (!r->keeps_order || sql_batch_find_last_suspect(&r->batch) == 0) {
-        sql_batch_write_postponements(&r->batch, r->keeps_order ? &r->holds : NULL, sql_now_ms(),
-                                      &script);
-    }
-    chassis_buf_append_str(&script, relaxed ? "COMMIT; PRAGMA synchronous = FULL" : "COMMIT");
-    int rc = sql_script(slot, (const char *)script.data, wait, NULL, why);
-    chassis_buf_fini(&script);
-    if (rc != 0 && relaxed) {
-        sql_disconnect(slot);
-    }
-    return rc;
-}
-
 /* The next holder may have read only a key's older events, so a deletion needs the lock. */
 static bool must_keep_lock(const struct sql_relay *r)
 {
@@ -461,7 +373,6 @@ static bool must_keep_lock(const struct sql_relay *r)
 /* If it fails, the batch stays for the next step. On Kafka, one whose lock is lost is sent again. */
 static int settle_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
 {
-    struct sql_slot *slot = NULL;
     if (r->keeps_order) {
         tend_lock(r, wait);
         if (r->lock == NULL) {
@@ -469,16 +380,8 @@ static int settle_batch(struct sql_relay *r, struct sql_wait *wait, struct chass
             sql_holds_clear(&r->holds);
             return 0;
         }
-        hold_refused(r);
     }
-    int rc = sql_take(r->db->writers, wait, &slot, why);
-    if (rc == 0) {
-        rc = store_outcome(r, slot, wait, why);
-        sql_give(slot);
-    }
-    if (rc == 0 && r->keeps_order) {
-        note_held_rows(r);
-    }
+    int rc = sql_relay_store_outcome(r, wait, why);
     r->batch.n = rc == 0 ? 0 : r->batch.n;
     bool is_old = chassis_os_monotonic_ns() - r->locked_ns > RELOCK_MS * CHASSIS_NS_PER_MS;
     if (!must_keep_lock(r) && (!is_in_pass(r) || is_old)) {

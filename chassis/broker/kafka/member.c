@@ -9,9 +9,7 @@
 #include <sys/param.h>
 
 #include "base/assert.h"
-#include "broker/kafka/fetch.h"
-#include "broker/kafka/gauges.h"
-#include "broker/kafka/start.h"
+#include "broker/kafka/member_state.h"
 #include "os/os.h"
 
 enum {
@@ -21,38 +19,7 @@ enum {
     LAST_COMMIT_MS = 3000,
     LEAVE_MS = 2000,
     CLOSE_MS = 1000,
-    TOLERATED_MS = 10000, /* of failing commits */
-    JOIN_TOLERATED_MS = 60000,
     POLL_INTERVAL_MS = 300000, /* the library's default */
-};
-
-enum member_state {
-    MEMBER_WAIT_ASSIGNMENT, /* it has no partitions */
-    MEMBER_WAIT_OFFSETS,    /* it has been offered partitions, and asks where they begin */
-    MEMBER_STEADY,          /* it reads them */
-    MEMBER_LEAVING,
-};
-
-struct member {
-    enum member_state state;
-    struct kafka_group *group;
-    struct kafka_client *client, *prober;
-    struct kafka_origin *origin;  /* it outlasts a membership */
-    struct kafka_listing listing; /* by the prober, whose end costs the group no rebalance */
-    rd_kafka_queue_t *events, *commits;
-    rd_kafka_topic_t *topic; /* only without a group */
-    struct kafka_filters own;
-    struct kafka_fetcher fetcher;
-    rd_kafka_topic_partition_list_t *offered; /* only in MEMBER_WAIT_OFFSETS */
-    uint64_t unassigned_ns, retry_ns, tick_ns;
-    struct chassis_error join_failure;
-
-    struct chassis_buf note; /* for its commits */
-    unsigned n_commits;      /* in flight */
-    rd_kafka_resp_err_t commit_error;
-    uint64_t committed_ns; /* when Kafka last had all positions */
-
-    struct kafka_gauges gauges;
 };
 
 static uint64_t time_after(uint64_t ms)
@@ -268,58 +235,6 @@ static void offer_new_partitions(struct member *m)
     }
 }
 
-/* --- health --- */
-
-/* The library only logs that it cannot reach the coordinator, and tries again. */
-static void note_connection(struct member *m)
-{
-    char text[KAFKA_TEXT_SIZE];
-    if (m->state == MEMBER_WAIT_ASSIGNMENT &&
-        kafka_connection_get_failure(m->client->connection, text) &&
-        strstr(text, "GroupCoordinator") != NULL) {
-        chassis_error_set(&m->join_failure, CHASSIS_UNAVAILABLE, "%s", text);
-    }
-    kafka_connection_forget_failure(m->client->connection);
-}
-
-static void report_problems(struct member *m, uint64_t now_ns)
-{
-    struct kafka_group *g = m->group;
-    struct chassis_buf why = {0};
-    const char *name = g->name != NULL ? g->name : "";
-    bool is_steady = m->state == MEMBER_STEADY;
-    if (!is_steady && (m->join_failure.code != 0 ||
-                       now_ns > m->unassigned_ns + JOIN_TOLERATED_MS * CHASSIS_NS_PER_MS)) {
-        kafka_add_problem(&why, "the subscription to '%s%s%s' gets no events: %s", g->topic,
-                          g->name != NULL ? "/" : "", g->name != NULL ? g->id : "",
-                          m->join_failure.code != 0 ? m->join_failure.text
-                                                    : "Kafka has not assigned its partitions");
-    }
-    if (is_steady && m->commit_error == RD_KAFKA_RESP_ERR_OFFSET_METADATA_TOO_LARGE) {
-        kafka_add_problem(&why,
-                          "the group '%s' cannot commit its offsets: the types and tags that it "
-                          "remembers for '%s' take %zu bytes, which is more than Kafka's "
-                          "offset.metadata.max.bytes. Raise that, or add old types to " KAFKA_KEY
-                          "retired_types",
-                          name, g->topic, m->note.len);
-    } else if (is_steady && g->name != NULL &&
-               now_ns > m->committed_ns + TOLERATED_MS * CHASSIS_NS_PER_MS) {
-        kafka_add_problem(&why, "the group '%s' cannot commit its offsets: %s", name,
-                          m->commit_error != 0 ? rd_kafka_err2str(m->commit_error) : "no answer");
-    }
-    if (m->gauges.shares[KAFKA_GAUGE_BEHIND] != 0) {
-        kafka_add_problem(&why,
-                          "a subscription to '%s' is more than 5 minutes behind: raise its "
-                          "parallel, or add instances",
-                          g->topic);
-    }
-    kafka_fetcher_explain(&m->fetcher, &why);
-    pthread_mutex_lock(&g->mutex);
-    chassis_buf_fini(&g->problems);
-    g->problems = why;
-    pthread_mutex_unlock(&g->mutex);
-}
-
 /* --- the loop --- */
 
 static void close_prober(struct member *m)
@@ -383,8 +298,8 @@ static void run_tick(struct member *m, uint64_t now_ns)
         [KAFKA_GAUGE_BEHIND] = kafka_fetcher_count_behind(&m->fetcher, now_ns),
         [KAFKA_GAUGE_SKIPPED] = kafka_group_review(m->group, now_ns)};
     kafka_gauges_set(&m->gauges, shares);
-    note_connection(m);
-    report_problems(m, now_ns);
+    kafka_member_examine_joining(m);
+    kafka_member_report_problems(m, now_ns);
     m->tick_ns = now_ns + TICK_MS * CHASSIS_NS_PER_MS;
 }
 
@@ -558,7 +473,7 @@ static void run_membership(struct member *m)
     }
     if (rc != 0) {
         m->join_failure = failure;
-        report_problems(m, chassis_os_monotonic_ns());
+        kafka_member_report_problems(m, chassis_os_monotonic_ns());
         await_wake(g, time_after(RETRY_MS));
     }
 }

@@ -13,7 +13,7 @@
 #define IS(view, literal)                                                                          \
     ((view).len == sizeof(literal) - 1 && memcmp((view).data, literal, sizeof(literal) - 1) == 0)
 
-enum { ATTRIBUTES_MAX = 64, NAME_LEN_MAX = 255, READ_ATTRIBUTES_MAX = 1024 };
+enum { READ_ATTRIBUTES_MAX = 1024 };
 
 static const int64_t ns_per_s = CHASSIS_NS_PER_S;
 
@@ -46,63 +46,6 @@ struct chassis_view kafka_event_key(const struct chassis_event *event)
 {
     struct chassis_view key = find_attribute(event, "partitionkey");
     return key.len != 0 ? key : event->subject;
-}
-
-static int validate_attribute(const struct chassis_event_attribute *a, struct chassis_error *err)
-{
-    static const char *const fields[] = {"id",   "source", "type",        "subject",
-                                         "time", "data",   "specversion", "datacontenttype"};
-    bool valid = a->name.len != 0 && a->name.len <= NAME_LEN_MAX;
-    for (size_t i = 0; valid && i < a->name.len; i++) {
-        uint8_t c = a->name.data[i];
-        valid = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9');
-    }
-    for (size_t i = 0; valid && i < ARRAY_LEN(fields); i++) {
-        valid = !chassis_view_is(a->name, fields[i]);
-    }
-    if (!valid || !chassis_utf8_valid(a->value)) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "attribute '%.*s': needs a name of lower-case letters and digits "
-                                 "that is no field of the event, and UTF-8 text as its value",
-                                 CHASSIS_VIEW_ARG(a->name));
-    }
-    if (a->value.len != 0 &&
-        (IS(a->name, "delayms") || IS(a->name, "notbefore") || IS(a->name, "expirytime"))) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "attribute '%.*s': Kafka can neither delay an event nor let one "
-                                 "expire",
-                                 CHASSIS_VIEW_ARG(a->name));
-    }
-    return 0;
-}
-
-int kafka_event_validate(const struct chassis_event *event, struct chassis_error *err)
-{
-    const struct chassis_view texts[] = {event->id, event->source, event->type, event->subject,
-                                         event->content_type};
-    if (event->type.len == 0) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "an event needs a type");
-    }
-    if (event->n_attributes > ATTRIBUTES_MAX) {
-        return chassis_error_set(err, CHASSIS_TOO_LARGE, "%zu attributes, at most %d",
-                                 event->n_attributes, ATTRIBUTES_MAX);
-    }
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
-        if (texts[i].len != 0 && !chassis_utf8_valid(texts[i])) {
-            return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                     "an attribute of the event is not UTF-8 text");
-        }
-    }
-    for (size_t i = 0; i < event->source.len; i++) {
-        if (event->source.data[i] <= ' ' || strchr("\"<>\\^`{|}", event->source.data[i]) != NULL) {
-            return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                     "the event's source is no URI reference");
-        }
-    }
-    for (size_t i = 0; i < event->n_attributes; i++) {
-        CHASSIS_TRY(validate_attribute(&event->attributes[i], err));
-    }
-    return 0;
 }
 
 void kafka_event_shorten(struct chassis_event *event)
@@ -329,7 +272,7 @@ static void add_part(struct reader *r, const char *prefix, struct chassis_view n
 {
     struct chassis_buf own = {0}, encoded = {0};
     chassis_buf_append_str(&own, prefix);
-    for (size_t i = 0; i < name.len && own.len < NAME_LEN_MAX - strlen("base64"); i++) {
+    for (size_t i = 0; i < name.len && own.len < KAFKA_NAME_LEN_MAX - strlen("base64"); i++) {
         uint8_t lower = name.data[i] | 0x20;
         if ((lower >= 'a' && lower <= 'z') || (name.data[i] >= '0' && name.data[i] <= '9')) {
             chassis_buf_append_byte(&own, lower);

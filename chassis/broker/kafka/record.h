@@ -5,7 +5,7 @@
 #ifndef CHASSIS_BROKER_KAFKA_RECORD_H
 #define CHASSIS_BROKER_KAFKA_RECORD_H
 
-#include <chassis/plugin/broker.h>
+#include "broker/kafka/validate.h"
 
 enum { KAFKA_SHORT_LEN = 1024 };
 
@@ -21,8 +21,6 @@ struct kafka_record {
 
 /* The attribute `partitionkey`, or else the subject. */
 struct chassis_view kafka_event_key(const struct chassis_event *event);
-/* Refuses what a CloudEvents SDK could not read, and delays, which Kafka does not have. */
-int kafka_event_validate(const struct chassis_event *event, struct chassis_error *err);
 /* Drops the data and the further attributes. Cuts the other texts to KAFKA_SHORT_LEN bytes at most,
  * between two characters. */
 void kafka_event_shorten(struct chassis_event *event);

@@ -1,0 +1,46 @@
+/* The state of a member, which member.c and health.c share.
+ *
+ * Threads: the member's.
+ */
+#ifndef CHASSIS_BROKER_KAFKA_MEMBER_STATE_H
+#define CHASSIS_BROKER_KAFKA_MEMBER_STATE_H
+
+#include "broker/kafka/fetch.h"
+#include "broker/kafka/gauges.h"
+#include "broker/kafka/start.h"
+
+enum member_state {
+    MEMBER_WAIT_ASSIGNMENT, /* it has no partitions */
+    MEMBER_WAIT_OFFSETS,    /* it has been offered partitions, and asks where they begin */
+    MEMBER_STEADY,          /* it reads them */
+    MEMBER_LEAVING,
+};
+
+struct member {
+    enum member_state state;
+    struct kafka_group *group;
+    struct kafka_client *client, *prober;
+    struct kafka_origin *origin;  /* it outlasts a membership */
+    struct kafka_listing listing; /* by the prober, whose end costs the group no rebalance */
+    rd_kafka_queue_t *events, *commits;
+    rd_kafka_topic_t *topic; /* only without a group */
+    struct kafka_filters own;
+    struct kafka_fetcher fetcher;
+    rd_kafka_topic_partition_list_t *offered; /* only in MEMBER_WAIT_OFFSETS */
+    uint64_t unassigned_ns, retry_ns, tick_ns;
+    struct chassis_error join_failure;
+
+    struct chassis_buf note; /* for its commits */
+    unsigned n_commits;      /* in flight */
+    rd_kafka_resp_err_t commit_error;
+    uint64_t committed_ns; /* when Kafka last had all positions */
+
+    struct kafka_gauges gauges;
+};
+
+/* Looks for the reason why a member has no partitions. */
+void kafka_member_examine_joining(struct member *m);
+/* Gives the group the member's problems, for the check. */
+void kafka_member_report_problems(struct member *m, uint64_t now_ns);
+
+#endif

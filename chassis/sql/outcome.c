@@ -1,0 +1,81 @@
+/* What the broker's answers to a batch change in the outbox, and in the relay's holds. */
+#include <sys/param.h>
+
+#include "sql/relay.h"
+
+static void write_deletion(const struct sql_relay *r, struct chassis_buf *script)
+{
+    struct chassis_buf rows = {0};
+    sql_batch_write_numbers(&r->batch, &rows);
+    sql_batch_write_times(&r->batch, &rows);
+    sql_sent_write_copy(&r->kept, r->db, (const char *)rows.data, script);
+    chassis_buf_printf(script, "DELETE FROM draft_outbox WHERE %s;", (const char *)rows.data);
+    chassis_buf_fini(&rows);
+}
+
+static void hold_refused(struct sql_relay *r)
+{
+    const struct sql_outgoing *early = sql_batch_hold_refused(&r->batch, &r->holds, sql_now_ms());
+    if (early != NULL) {
+        chassis_log_warn(r->db->log,
+                         "Kafka has stored an event before an earlier one of its key, which it "
+                         "refused: both are sent again in order, but an inbox skips the repetition",
+                         chassis_f_str("database", r->db->name), chassis_f_i64("n", early->n));
+    }
+}
+
+/* After the outcome is stored. Suspects are not postponed, but sent again one by one. */
+static void note_held_rows(struct sql_relay *r)
+{
+    int64_t suspect = sql_batch_find_last_suspect(&r->batch);
+    if (suspect != 0) {
+        r->singly_until = suspect;
+        r->cursor = r->batch.items->n - 1; /* a new pass would try all earlier ones again */
+        return;
+    }
+    for (const struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
+        if (s->status != 0) {
+            r->holds.n_rows++;
+            r->holds.last = MAX(r->holds.last, s->n);
+        }
+    }
+}
+
+/* The commit is not synced, because a lost deletion only repeats events. A connection to SQLite that
+ * may have been left in that mode is closed. */
+static int write_outcome(const struct sql_relay *r, struct sql_slot *slot, struct sql_wait *wait,
+                         struct chassis_error *why)
+{
+    bool remote = r->db->engine->remote, relaxed = !remote && !r->db->in_memory;
+    struct chassis_buf script = {0};
+    chassis_buf_append_str(&script, remote    ? "BEGIN; SET LOCAL synchronous_commit = off;"
+                                    : relaxed ? "PRAGMA synchronous = NORMAL; BEGIN;"
+                                              : "BEGIN;");
+    write_deletion(r, &script);
+    if (!r->keeps_order || sql_batch_find_last_suspect(&r->batch) == 0) {
+        sql_batch_write_postponements(&r->batch, r->keeps_order ? &r->holds : NULL, sql_now_ms(),
+                                      &script);
+    }
+    chassis_buf_append_str(&script, relaxed ? "COMMIT; PRAGMA synchronous = FULL" : "COMMIT");
+    int rc = sql_script(slot, (const char *)script.data, wait, NULL, why);
+    chassis_buf_fini(&script);
+    if (rc != 0 && relaxed) {
+        sql_disconnect(slot);
+    }
+    return rc;
+}
+
+int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
+{
+    struct sql_slot *slot = NULL;
+    if (r->keeps_order) {
+        hold_refused(r);
+    }
+    CHASSIS_TRY(sql_take(r->db->writers, wait, &slot, why));
+    int rc = write_outcome(r, slot, wait, why);
+    sql_give(slot);
+    if (rc == 0 && r->keeps_order) {
+        note_held_rows(r);
+    }
+    return rc;
+}

@@ -1,0 +1,39 @@
+/* The state of the relay, which relay.c and outcome.c share.
+ *
+ * Threads: the keeper's task. The atomic fields are also for the broker's thread and the checks.
+ */
+#ifndef CHASSIS_SQL_RELAY_H
+#define CHASSIS_SQL_RELAY_H
+
+#include "sql/batch.h"
+#include "sql/internal.h"
+#include "sql/sent.h"
+
+struct sql_relay {
+    struct sql_database *db;
+    struct chassis_broker *broker; /* NULL = it has no URL */
+    struct chassis_buf lock_name;
+    struct sql_slot *lock; /* NULL = not held */
+    bool has_sent;         /* under that lock */
+    uint64_t locked_ns, sent_ns, measured_ns;
+    int64_t cursor, last; /* the pass has sent up to `cursor`, and is over at `last` */
+    int64_t distance;     /* between the numbers of the last read, on average */
+    struct sql_batch batch;
+    struct chassis_arena arena; /* has the events of the batch */
+    bool keeps_order;           /* of each key */
+    struct sql_holds holds;
+    int64_t singly_until; /* the events up to this number are sent one by one */
+    struct sql_sent kept;
+    atomic_size_t unanswered;
+    atomic_bool has_logged_suspect;   /* of this wave */
+    atomic_bool wanted;               /* the table may have events that are due */
+    struct chassis_error failure;     /* of the last step */
+    atomic_bool failing, has_refused; /* the latter since the outbox was last empty */
+    struct chassis_gauge *events, *age;
+    struct chassis_counter *published, *refused;
+};
+
+/* Deletes the events of the answered batch that the broker has taken, and postpones the others. */
+int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why);
+
+#endif
