@@ -22,6 +22,7 @@ enum {
 struct kafka_connection {
     rd_kafka_t *rk;
     struct kafka_access access;
+    char *servers;
     struct kafka_connection_options options;
     struct kafka_handshakes handshakes;
     pthread_mutex_t mutex; /* guards the fields below */
@@ -86,13 +87,15 @@ static const char *guess_cause(const struct kafka_access *a, const char *failure
     return "";
 }
 
-/* A broker that wants TLS or a login just hangs up, which the library logs as no error. */
+/* A broker that wants TLS or a login just hangs up, which the library logs as no error. Nor is an
+ * address whose packets are dropped one. */
 static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text)
 {
     struct kafka_connection *c = rd_kafka_opaque(rk);
     char failure[KAFKA_TEXT_SIZE];
     const char *cause = strcmp(facility, "FAIL") == 0 ? guess_cause(&c->access, text) : NULL;
-    if (cause != NULL && (level <= LOG_ERR || cause[0] != '\0')) {
+    if (cause != NULL && (level <= LOG_ERR || cause[0] != '\0' ||
+                          strstr(text, "Connection setup timed out") != NULL)) {
         bool is_login = strstr(text, "SASL") != NULL;
         snprintf(failure, sizeof failure, "%s%s", cause, text);
         text = failure;
@@ -106,9 +109,15 @@ static void on_log(const rd_kafka_t *rk, int level, const char *facility, const 
     }
 }
 
-/* The library has logged the cause already. Without this callback it would do so again. */
-static void on_error(rd_kafka_t *rk, int error, const char *text, void *opaque)
+/* The library has logged the cause already. Without this callback it would do so again.
+ * Before 2.10 it replaces our addresses by those that the brokers advertise, and never goes back to
+ * them. It adds only those that it has lost. */
+static void on_error(rd_kafka_t *rk, int error, const char *text, void *connection)
 {
+    const struct kafka_connection *c = connection;
+    if (error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN && rd_kafka_version() < 0x020a0000) {
+        (void)rd_kafka_brokers_add(rk, c->servers);
+    }
 }
 
 bool kafka_connection_get_failure(struct kafka_connection *c, char out[KAFKA_TEXT_SIZE])
@@ -333,6 +342,7 @@ static void free_connection(struct kafka_connection *c)
 {
     kafka_handshakes_fini(&c->handshakes);
     pthread_mutex_destroy(&c->mutex);
+    free(c->servers);
     free(c);
 }
 
@@ -343,6 +353,7 @@ int kafka_connection_open(const struct kafka_access *access,
     struct chassis_buf password = {0};
     struct kafka_connection *c = chassis_base_zalloc(sizeof *c);
     c->access = *access;
+    c->servers = chassis_base_strdup(access->servers);
     c->options = *options;
     c->options.conf = options->conf != NULL ? options->conf : rd_kafka_conf_new();
     c->renewed_ns = chassis_os_monotonic_ns();

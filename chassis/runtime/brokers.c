@@ -1,5 +1,6 @@
 /* Boot stages for brokers and subscriptions. */
 #include "broker/broker.h"
+#include "broker/broker.h"
 #include "broker/engines.h"
 #include "runtime/internal.h"
 #include "runtime/kafka_keys.h"
@@ -32,6 +33,7 @@ static int open_broker(struct chassis *c, struct runtime_broker *b,
     struct kafka_settings kafka = runtime_kafka_settings(options->url);
     kafka.read_secret = read_secret;
     kafka.data = c;
+    kafka.caller_resends = &broker_caller_resends;
     struct broker_engines_options engines = {options, runtime_second_broker_url(), &kafka, plugin};
     if (strcmp(b->plugin->kind, "catalyst") != 0 || c->platform || c->in_memory ||
         (kafka.url == NULL && engines.second_url == NULL)) {

@@ -29,8 +29,8 @@ static int check_transaction(struct chassis_sql *txn, const char *function,
 }
 
 /* Id, time and trace are those of now, however late the event is relayed. */
-static int encode(struct chassis *c, struct chassis_event event, struct chassis_buf *out,
-                  struct chassis_error *err)
+static int encode(const struct sql_database *db, struct chassis_event event,
+                  struct chassis_buf *out, struct chassis_error *err)
 {
     char traceparent[CHASSIS_TRACEPARENT_SIZE];
     struct chassis_buf source = {0}, attributes = {0}, state = {0};
@@ -48,8 +48,11 @@ static int encode(struct chassis *c, struct chassis_event event, struct chassis_
         event.attributes = (const void *)attributes.data;
         event.n_attributes += more;
     }
-    chassis_buf_printf(&source, "/%s", c->settings.name);
-    int rc = broker_encode(&event, (const char *)source.data, out, err);
+    chassis_buf_printf(&source, "/%s", db->c->settings.name);
+    int rc = sql_keeper_check_event(db, &event, err);
+    if (rc == 0) {
+        rc = broker_encode(&event, (const char *)source.data, out, err);
+    }
     chassis_buf_fini(&source);
     chassis_buf_fini(&attributes);
     chassis_buf_fini(&state);
@@ -64,7 +67,7 @@ static int store(struct chassis_sql *txn, struct chassis_event event, struct cha
         chassis_uuid(id);
         event.id = chassis_view_str(id);
     }
-    int rc = encode(txn->db->c, event, &encoded, err);
+    int rc = encode(txn->db, event, &encoded, err);
     if (rc == 0) {
         txn->txn->published = true;
         rc = chassis_sql_exec(txn,

@@ -5,8 +5,13 @@
 #include <sys/param.h>
 
 #include "base/assert.h"
+#include "base/hash.h"
 #include "base/prng.h"
 #include "base/siphash.h"
+
+/* The highest bits stand for the topic, and are 0 without one. A collision only holds up more. */
+enum { TOPIC_SHIFT = 40 };
+#define OF_KEY ((UINT64_C(1) << TOPIC_SHIFT) - 1)
 
 struct hold {
     struct chassis_table_link link;
@@ -21,7 +26,7 @@ static void choose_secret(void)
     chassis_base_random_bytes(hash_secret, sizeof hash_secret);
 }
 
-uint64_t sql_hash_key(const struct chassis_event *event)
+uint64_t sql_hash_key(const struct chassis_event *event, const char *topic)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, choose_secret);
@@ -29,7 +34,8 @@ uint64_t sql_hash_key(const struct chassis_event *event)
     key = key.len != 0 ? key : event->subject;
     uint64_t hash[2];
     chassis_siphash(hash_secret, &key, 1, hash);
-    return key.len != 0 ? hash[0] | UINT64_C(1) << 63 : 0;
+    uint64_t of_topic = topic != NULL ? chassis_crc32c(0, topic, strlen(topic)) | 1 : 0;
+    return key.len != 0 ? ((hash[0] | UINT64_C(1) << 32) & OF_KEY) | of_topic << TOPIC_SHIFT : 0;
 }
 
 static struct hold *find_hold(const struct sql_holds *holds, uint64_t key)
@@ -55,8 +61,8 @@ void sql_holds_add(struct sql_holds *holds, uint64_t key, int64_t n)
 
 bool sql_holds_block(const struct sql_holds *holds, uint64_t key, int64_t n)
 {
-    const struct hold *hold = find_hold(holds, key);
-    return hold != NULL && hold->first < n;
+    const struct hold *own = find_hold(holds, key), *everywhere = find_hold(holds, key & OF_KEY);
+    return (own != NULL && own->first < n) || (everywhere != NULL && everywhere->first < n);
 }
 
 void sql_holds_clear(struct sql_holds *holds)

@@ -19,8 +19,9 @@ struct sql_holds { /* zeroed = empty */
     int64_t last, n_rows;
 };
 
-/* Stands for the key by which Kafka orders the event. 0 = it has none. */
-uint64_t sql_hash_key(const struct chassis_event *event);
+/* Stands for the key by which Kafka orders the event in its topic. 0 = it has none. An event whose
+ * topic is NULL may get any, so it holds its key in all. */
+uint64_t sql_hash_key(const struct chassis_event *event, const char *topic);
 /* Later events of that key wait for number `n`. */
 void sql_holds_add(struct sql_holds *holds, uint64_t key, int64_t n);
 /* Whether an event of that key waits before number `n`. */

@@ -314,6 +314,8 @@ bool sql_keeper_stopped(struct sql_database *db);
 void sql_keeper_wake(struct sql_database *db);
 /* After a commit with events. */
 void sql_keeper_committed(struct sql_database *db);
+int sql_keeper_check_event(const struct sql_database *db, const struct chassis_event *event,
+                           struct chassis_error *err);
 void sql_keeper_problems(struct sql_database *db, struct chassis_buf *ret_why);
 /* Whether the service can have an outbox and an inbox. */
 bool sql_keeper_has_events(const struct sql_database *db);
@@ -328,6 +330,9 @@ enum sql_relay_state {
     SQL_RELAY_WAITING,    /* events wait: for another process, the database or their next attempt */
 };
 enum sql_relay_state sql_relay_step(struct sql_relay *relay);
+/* Refuses an event that the broker can never take, and that would hold up its key for ever. */
+int sql_relay_check_event(const struct sql_relay *relay, const struct chassis_event *event,
+                          struct chassis_error *err);
 void sql_relay_committed(struct sql_relay *relay);
 void sql_relay_problems(struct sql_relay *relay, struct chassis_buf *ret_why);
 

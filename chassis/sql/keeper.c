@@ -66,6 +66,12 @@ void sql_keeper_committed(struct sql_database *db)
     sql_keeper_wake(db);
 }
 
+int sql_keeper_check_event(const struct sql_database *db, const struct chassis_event *event,
+                           struct chassis_error *err)
+{
+    return sql_relay_check_event(db->keeper->relay, event, err);
+}
+
 void sql_keeper_problems(struct sql_database *db, struct chassis_buf *ret_why)
 {
     if (sql_keeper_has_events(db)) {

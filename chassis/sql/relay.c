@@ -14,7 +14,8 @@
 #include <sys/param.h>
 
 #include "broker/broker.h"
-#include "broker/kafka/settings.h"
+#include "broker/kafka/validate.h"
+#include "runtime/kafka_keys.h"
 #include "sql/relay.h"
 
 enum {
@@ -26,6 +27,7 @@ enum {
     RELOCK_MS = 1000,  /* in a pass, so that the lock's connection is never idle for long */
     HOLD_MS = 5000,    /* of the lock, while Catalyst does not answer */
     FROZEN_MS = 10000, /* after which the server takes the lock from a process that stands still */
+    REST_MS = 100,     /* or each commit would read a batch in vain */
     MEASURE_MIN_MS = 900,
     MEASURE_MAX_MS = 30000,
     MEASURE_EVENTS_PER_MS = 20,
@@ -39,9 +41,11 @@ struct sql_relay *sql_relay_new(struct sql_database *db)
     r->db = db;
     chassis_arena_init(&r->arena, NULL, 0, 0);
     r->broker = db->c->brokers[0].broker;
-    r->keeps_order =
-        r->broker != NULL &&
-        kafka_is_url(chassis_runtime_broker_url(db->c, db->c->brokers[0].plugin->kind));
+    const char *url = chassis_runtime_broker_url(db->c, db->c->brokers[0].plugin->kind);
+    r->keeps_order = r->broker != NULL && kafka_is_url(url);
+    if (r->keeps_order) {
+        r->kafka = runtime_kafka_settings(url);
+    }
     chassis_buf_printf(&r->lock_name, "outbox of %s", db->c->name);
     r->events =
         chassis_gauge("chassis_sql_outbox_events", "Events that wait in the outbox.", &name, 1);
@@ -88,6 +92,12 @@ void sql_relay_committed(struct sql_relay *r)
     r->wanted = true;
 }
 
+int sql_relay_check_event(const struct sql_relay *r, const struct chassis_event *event,
+                          struct chassis_error *err)
+{
+    return r->keeps_order ? kafka_event_validate(event, err) : 0;
+}
+
 /* Without a `text`, a refusal is not logged. */
 static void note_answer(struct sql_outgoing *sent, int status, const char *text)
 {
@@ -131,6 +141,14 @@ static bool must_wait(struct sql_relay *r, const struct sql_outgoing *sent)
     return is_postponed || sql_holds_block(&r->holds, sent->key, sent->n);
 }
 
+static uint64_t hash_key(const struct sql_relay *r, const struct chassis_event *event)
+{
+    const char *topic = NULL;
+    (void)kafka_choose_topic(&r->kafka, NULL, (struct kafka_types){event->type, false}, &topic,
+                             NULL);
+    return sql_hash_key(event, topic);
+}
+
 static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chassis_sql_value *row,
                                           struct chassis_view encoded)
 {
@@ -145,7 +163,7 @@ static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chas
                                .retry_ms = row[COLUMN_RETRY_MS].i64,
                                .event = event,
                                .size = encoded.len,
-                               .key = rc == 0 && r->keeps_order ? sql_hash_key(event) : 0};
+                               .key = rc == 0 && r->keeps_order ? hash_key(r, event) : 0};
     if (r->keeps_order && must_wait(r, s)) {
         s->state = SQL_KEPT;
         s->status = CHASSIS_BUSY;
@@ -157,17 +175,21 @@ static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chas
     return s;
 }
 
-/* Ends early if the broker's client is full, or refuses an event that has a key. Returns false if the
- * client has room for none. */
+/* Ends early if the broker's client takes no more, and leaves out events behind one that it has refused.
+ * Returns false if it takes none. */
 static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, size_t n)
 {
     struct chassis_error err = {0};
+    struct sql_holds refused = {0};
     r->has_sent = true;
     r->has_logged_suspect = false;
     r->unanswered = 1; /* this function */
     for (size_t i = 0; i < n; i++) {
         struct sql_outgoing *s = wave[i];
         CHASSIS_ASSERT(s->state == SQL_UNSENT);
+        if (sql_holds_block(&refused, s->key, s->n)) {
+            continue;
+        }
         r->unanswered++;
         int rc = chassis_publish(r->broker, s->event, &broker_caller_resends, on_answer, s, &err);
         if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
@@ -177,12 +199,11 @@ static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, siz
         s->state = rc == 0 ? SQL_SENT : SQL_KEPT;
         if (rc != 0) {
             note_answer(s, rc, err.text);
+            sql_holds_add(&refused, s->key, s->n);
             r->unanswered--;
         }
-        if (rc != 0 && s->key != 0) {
-            break;
-        }
     }
+    sql_holds_clear(&refused);
     r->unanswered--;
     return wave[0]->state != SQL_UNSENT;
 }
@@ -327,6 +348,9 @@ static bool send_waves(struct sql_relay *r, struct sql_wait *wait)
         tend_lock(r, wait);
         if (r->lock == NULL || !send_wave(r, wave, n)) {
             sql_batch_drop_unsent(&r->batch);
+            if (r->lock != NULL && r->keeps_order) {
+                r->rests_until_ns = chassis_os_monotonic_ns() + REST_MS * CHASSIS_NS_PER_MS;
+            }
             r->cursor = r->last = 0;
         }
         if (r->batch.n == 0) {
@@ -451,7 +475,8 @@ static int step(struct sql_relay *r, enum sql_relay_state *ret_state, struct cha
     if (rc == 0 && (!r->wanted || r->broker == NULL || measure_is_due(r))) {
         rc = look(r, &wait, why);
     }
-    if (rc != 0 || r->broker == NULL || !atomic_exchange(&r->wanted, false)) {
+    bool rests = r->lock == NULL && chassis_os_monotonic_ns() < r->rests_until_ns;
+    if (rc != 0 || r->broker == NULL || rests || !atomic_exchange(&r->wanted, false)) {
         bool empty = rc == 0 && !r->wanted && chassis_gauge_value(r->events) == 0;
         *ret_state = empty ? SQL_RELAY_EMPTY : SQL_RELAY_WAITING;
         return rc;

@@ -5,6 +5,7 @@
 #ifndef CHASSIS_SQL_RELAY_H
 #define CHASSIS_SQL_RELAY_H
 
+#include "broker/kafka/settings.h"
 #include "sql/batch.h"
 #include "sql/internal.h"
 #include "sql/sent.h"
@@ -16,11 +17,13 @@ struct sql_relay {
     struct sql_slot *lock; /* NULL = not held */
     bool has_sent;         /* under that lock */
     uint64_t locked_ns, sent_ns, measured_ns;
-    int64_t cursor, last; /* the pass has sent up to `cursor`, and is over at `last` */
-    int64_t distance;     /* between the numbers of the last read, on average */
+    uint64_t rests_until_ns; /* after Kafka's client has taken no event */
+    int64_t cursor, last;    /* the pass has sent up to `cursor`, and is over at `last` */
+    int64_t distance;        /* between the numbers of the last read, on average */
     struct sql_batch batch;
     struct chassis_arena arena; /* has the events of the batch */
     bool keeps_order;           /* of each key */
+    struct kafka_settings kafka;
     struct sql_holds holds;
     int64_t singly_until; /* the events up to this number are sent one by one */
     struct sql_sent kept;

@@ -504,6 +504,7 @@ void kafka_group_explain(struct kafka_group *g, struct chassis_buf *why)
         return;
     }
     bool lacks_topic = kafka_monitor_explain_topic(g->monitor, g->topic, why);
+    kafka_monitor_explain_silence(g->monitor, g->topic, why);
     if (makes_dead_letters(g)) {
         kafka_monitor_explain_topic(g->monitor, g->context->settings.dead_letters, why);
     }

@@ -1,5 +1,6 @@
 /* Why a member gets no events, or cannot commit. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "broker/kafka/member_state.h"
 #include "os/os.h"
@@ -7,18 +8,58 @@
 enum {
     TOLERATED_MS = 10000, /* of failing commits */
     JOIN_TOLERATED_MS = 60000,
+    ASK_MS = 5000, /* of waiting for an assignment, between two questions to the coordinator */
 };
 
 /* The library only logs that it cannot reach the coordinator, and tries again. */
-void kafka_member_examine_joining(struct member *m)
+static void note_connection(struct member *m)
 {
     char text[KAFKA_TEXT_SIZE];
-    if (m->state == MEMBER_WAIT_ASSIGNMENT &&
-        kafka_connection_get_failure(m->client->connection, text) &&
+    if (kafka_connection_get_failure(m->client->connection, text) &&
         strstr(text, "GroupCoordinator") != NULL) {
-        chassis_error_set(&m->join_failure, CHASSIS_UNAVAILABLE, "%s", text);
+        m->misses_coordinator = true;
+        if (m->state == MEMBER_WAIT_ASSIGNMENT) {
+            chassis_error_set(&m->join_failure, CHASSIS_UNAVAILABLE, "%s", text);
+        }
     }
     kafka_connection_forget_failure(m->client->connection);
+}
+
+/* A coordinator answers a request to join only when the rebalance is over, but others at once. */
+static void ask_coordinator(struct member *m)
+{
+    struct chassis_buf known = {0};
+    struct chassis_error why = {0};
+    if (!kafka_monitor_explain_cluster(m->group->monitor, &known) &&
+        !kafka_monitor_explain_topic(m->group->monitor, m->group->topic, &known)) {
+        (void)kafka_listing_ask(&m->listing, m->group->id, &why);
+    }
+    chassis_buf_fini(&known);
+    m->silence = why;
+    m->asked_ns = chassis_os_monotonic_ns();
+}
+
+void kafka_member_examine_joining(struct member *m)
+{
+    note_connection(m);
+    if (m->state == MEMBER_WAIT_ASSIGNMENT && m->group->name != NULL && m->join_failure.code == 0 &&
+        chassis_os_monotonic_ns() >
+            MAX(m->unassigned_ns, m->asked_ns) + ASK_MS * CHASSIS_NS_PER_MS) {
+        ask_coordinator(m);
+    }
+}
+
+static bool is_overdue(const struct member *m, uint64_t now_ns)
+{
+    return now_ns > m->unassigned_ns + JOIN_TOLERATED_MS * CHASSIS_NS_PER_MS;
+}
+
+/* The library looks for a new address only if another broker becomes the coordinator. */
+bool kafka_member_has_old_address(struct member *m)
+{
+    return m->state != MEMBER_STEADY &&
+           (m->misses_coordinator || is_overdue(m, chassis_os_monotonic_ns())) &&
+           kafka_monitor_count_moves(m->group->monitor) != m->n_moves;
 }
 
 void kafka_member_report_problems(struct member *m, uint64_t now_ns)
@@ -27,12 +68,13 @@ void kafka_member_report_problems(struct member *m, uint64_t now_ns)
     struct chassis_buf why = {0};
     const char *name = g->name != NULL ? g->name : "";
     bool is_steady = m->state == MEMBER_STEADY;
-    if (!is_steady && (m->join_failure.code != 0 ||
-                       now_ns > m->unassigned_ns + JOIN_TOLERATED_MS * CHASSIS_NS_PER_MS)) {
+    const struct chassis_error *failure =
+        m->join_failure.code != 0 ? &m->join_failure : &m->silence;
+    if (!is_steady && (failure->code != 0 || is_overdue(m, now_ns))) {
         kafka_add_problem(&why, "the subscription to '%s%s%s' gets no events: %s", g->topic,
                           g->name != NULL ? "/" : "", g->name != NULL ? g->id : "",
-                          m->join_failure.code != 0 ? m->join_failure.text
-                                                    : "Kafka has not assigned its partitions");
+                          failure->code != 0 ? failure->text
+                                             : "Kafka has not assigned its partitions");
     }
     if (is_steady && m->commit_error == RD_KAFKA_RESP_ERR_OFFSET_METADATA_TOO_LARGE) {
         kafka_add_problem(&why,

@@ -40,6 +40,8 @@ static void enter_state(struct member *m, enum member_state state,
     if (m->state == MEMBER_STEADY || state == MEMBER_STEADY) { /* a failure was of another time */
         m->join_failure.code = 0;
     }
+    m->misses_coordinator = m->misses_coordinator && state != MEMBER_STEADY;
+    m->silence.code = 0;
     m->offered = offer;
     m->state = state;
     m->unassigned_ns = chassis_os_monotonic_ns();
@@ -313,7 +315,7 @@ static void await_wake(struct kafka_group *g, uint64_t until_ns)
     }
 }
 
-/* Returns 0 when the subscriptions have changed, or the client's fatal error. */
+/* Returns 0 when the subscriptions have changed, or why the client must be replaced. */
 static int consume_events(struct member *m, struct chassis_error *err)
 {
     struct kafka_group *g = m->group;
@@ -327,6 +329,11 @@ static int consume_events(struct member *m, struct chassis_error *err)
         }
         if (rd_kafka_fatal_error(m->client->rk, fatal, sizeof fatal) != 0) {
             return chassis_error_set(err, CHASSIS_UNAVAILABLE, "%s", fatal);
+        }
+        if (kafka_member_has_old_address(m)) {
+            kafka_log(g->context->host, INFO, "a broker has a new address: the member joins again",
+                      chassis_f_str("topic", g->topic), chassis_f_str("group", g->name));
+            return chassis_error_set(err, CHASSIS_UNAVAILABLE, "a broker has a new address");
         }
         poll_client(m, 0);
         uint64_t now_ns = chassis_os_monotonic_ns();
@@ -455,6 +462,7 @@ static int run_client(struct member *m, struct chassis_error *err)
 {
     CHASSIS_TRY(open_client(m, err));
     m->client->excuses_reset = excuses_reset;
+    m->n_moves = kafka_monitor_count_moves(m->group->monitor);
     join_group(m);
     int rc = consume_events(m, err);
     leave_group(m);

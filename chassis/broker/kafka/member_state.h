@@ -29,6 +29,10 @@ struct member {
     rd_kafka_topic_partition_list_t *offered; /* only in MEMBER_WAIT_OFFSETS */
     uint64_t unassigned_ns, retry_ns, tick_ns;
     struct chassis_error join_failure;
+    struct chassis_error silence; /* of the coordinator, when the prober last asked it */
+    uint64_t asked_ns;
+    bool misses_coordinator; /* a connection to it has failed, and no assignment has come since */
+    unsigned n_moves;        /* of brokers, when the client was opened */
 
     struct chassis_buf note; /* for its commits */
     unsigned n_commits;      /* in flight */
@@ -40,6 +44,8 @@ struct member {
 
 /* Looks for the reason why a member has no partitions. */
 void kafka_member_examine_joining(struct member *m);
+/* Whether only a new client can reach the coordinator. */
+bool kafka_member_has_old_address(struct member *m);
 /* Gives the group the member's problems, for the check. */
 void kafka_member_report_problems(struct member *m, uint64_t now_ns);
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/hash.h"
 #include "os/os.h"
 
 enum {
@@ -11,7 +12,9 @@ enum {
     HEALTHY_PAUSE_MS = 3000,
     UNHEALTHY_PAUSE_MS = 500,
     TIMEOUT_MS = 2000,
-    FAILURES_TOLERATED = 1, /* in a row */
+    FIRST_ANSWER_MS = 1000,
+    SILENCE_TOLERATED_MS = 15000, /* Kafka replaces a dead leader after 9 s */
+    FAILURES_TOLERATED = 1,       /* in a row */
     CLOSE_MS = 1000,
 };
 
@@ -24,10 +27,18 @@ struct topic {
     char *name;
     rd_kafka_topic_t *handle; /* makes the library ask for this topic */
     bool with_ends;
+    uint64_t watched_ns;
+    enum kafka_presence presence;
     int32_t n_partitions;
     struct partition *partitions;
     char problem[128], replicas[128], silence[400];
     int32_t silent_partition; /* which `silence` names */
+    uint64_t silent_ns;       /* when that began */
+};
+
+struct address {
+    int32_t broker;
+    uint32_t hash;
 };
 
 struct kafka_monitor {
@@ -41,6 +52,9 @@ struct kafka_monitor {
     char failure[KAFKA_TEXT_SIZE];
     struct topic *topics[TOPICS_MAX];
     size_t n_topics;
+    struct address *addresses; /* of each broker that was ever seen */
+    size_t n_addresses;
+    unsigned n_moves;
 };
 
 void kafka_add_problem(struct chassis_buf *why, const char *format, ...)
@@ -71,7 +85,9 @@ static struct topic *find_topic(struct kafka_monitor *m, const char *name)
 static void note_topic(struct topic *t, const rd_kafka_metadata_topic_t *state)
 {
     t->problem[0] = t->replicas[0] = '\0';
-    if (state->err == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) {
+    t->presence =
+        state->err == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART ? KAFKA_MISSING : KAFKA_NOT_MISSING;
+    if (t->presence == KAFKA_MISSING) {
         snprintf(t->problem, sizeof t->problem, "does not exist in Kafka: create it");
     } else if (state->err != 0) {
         snprintf(t->problem, sizeof t->problem, "is not available: %s",
@@ -97,6 +113,21 @@ static void note_topic(struct topic *t, const rd_kafka_metadata_topic_t *state)
                      (int)p->id);
         }
     }
+}
+
+static void note_address(struct kafka_monitor *m, const rd_kafka_metadata_broker_t *broker)
+{
+    uint32_t hash = chassis_crc32c((uint32_t)broker->port, broker->host, strlen(broker->host));
+    size_t i = 0;
+    while (i < m->n_addresses && m->addresses[i].broker != broker->id) {
+        i++;
+    }
+    if (i == m->n_addresses) {
+        m->addresses = chassis_base_realloc(m->addresses, ++m->n_addresses * sizeof *m->addresses);
+    } else if (m->addresses[i].hash != hash) {
+        m->n_moves++;
+    }
+    m->addresses[i] = (struct address){broker->id, hash};
 }
 
 static void set_connected(struct kafka_monitor *m, bool connected)
@@ -128,6 +159,10 @@ static const rd_kafka_metadata_t *ask_for_topics(struct kafka_monitor *m)
             note_topic(t, &answer->topics[i]);
         }
     }
+    for (int i = 0; error == 0 && i < answer->broker_cnt; i++) {
+        note_address(m, &answer->brokers[i]);
+    }
+    pthread_cond_broadcast(&m->changed);
     pthread_mutex_unlock(&m->mutex);
     return error == 0 ? answer : NULL;
 }
@@ -139,6 +174,7 @@ static void note_end(struct topic *t, const rd_kafka_topic_partition_t *p, bool 
         t->partitions[p->partition].end = p->offset;
     }
     if (is_silent) {
+        t->silent_ns = t->silence[0] == '\0' ? chassis_os_monotonic_ns() : t->silent_ns;
         snprintf(t->silence, sizeof t->silence,
                  "has a leader that does not answer: broker %d at %s:%d, for partition %d",
                  (int)leader->id, leader->host, leader->port, (int)p->partition);
@@ -219,13 +255,35 @@ void kafka_monitor_watch(struct kafka_monitor *m, const char *topic, bool with_e
         t = m->topics[m->n_topics++] = chassis_base_zalloc(sizeof *t);
         t->name = chassis_base_strdup(topic);
         t->handle = rd_kafka_topic_new(m->client->rk, topic, NULL);
+        t->watched_ns = chassis_os_monotonic_ns();
         m->has_new_topic = true;
-        pthread_cond_signal(&m->changed);
+        pthread_cond_broadcast(&m->changed);
     }
     if (t != NULL && with_ends) {
         t->with_ends = true;
     }
     pthread_mutex_unlock(&m->mutex);
+}
+
+enum kafka_presence kafka_monitor_await_presence(struct kafka_monitor *m, const char *topic)
+{
+    pthread_mutex_lock(&m->mutex);
+    const struct topic *t = find_topic(m, topic);
+    while (t != NULL && t->presence == KAFKA_PRESENCE_UNKNOWN && !m->stopping &&
+           chassis_os_cond_wait_until(&m->changed, &m->mutex,
+                                      t->watched_ns + FIRST_ANSWER_MS * CHASSIS_NS_PER_MS)) {
+    }
+    enum kafka_presence presence = t != NULL ? t->presence : KAFKA_NOT_MISSING;
+    pthread_mutex_unlock(&m->mutex);
+    return presence;
+}
+
+unsigned kafka_monitor_count_moves(struct kafka_monitor *m)
+{
+    pthread_mutex_lock(&m->mutex);
+    unsigned n = m->n_moves;
+    pthread_mutex_unlock(&m->mutex);
+    return n;
 }
 
 int32_t kafka_monitor_count_partitions(struct kafka_monitor *m, const char *topic)
@@ -286,6 +344,18 @@ bool kafka_monitor_explain_delay(struct kafka_monitor *m, const char *topic,
     return explain(m, topic, true, why);
 }
 
+void kafka_monitor_explain_silence(struct kafka_monitor *m, const char *topic,
+                                   struct chassis_buf *why)
+{
+    pthread_mutex_lock(&m->mutex);
+    const struct topic *t = find_topic(m, topic);
+    if (t != NULL && t->problem[0] == '\0' && t->silence[0] != '\0' &&
+        chassis_os_monotonic_ns() > t->silent_ns + SILENCE_TOLERATED_MS * CHASSIS_NS_PER_MS) {
+        kafka_add_problem(why, "the topic '%s' %s", topic, t->silence);
+    }
+    pthread_mutex_unlock(&m->mutex);
+}
+
 /* --- opening and closing --- */
 
 static void free_monitor(struct kafka_monitor *m)
@@ -303,6 +373,7 @@ static void free_monitor(struct kafka_monitor *m)
     }
     pthread_cond_destroy(&m->changed);
     pthread_mutex_destroy(&m->mutex);
+    free(m->addresses);
     free(m);
 }
 
@@ -334,7 +405,7 @@ void kafka_monitor_stop(struct kafka_monitor *m)
 {
     pthread_mutex_lock(&m->mutex);
     m->stopping = true;
-    pthread_cond_signal(&m->changed);
+    pthread_cond_broadcast(&m->changed);
     pthread_mutex_unlock(&m->mutex);
 }
 

@@ -38,6 +38,9 @@ static int publish_event(struct chassis_broker *base, const struct chassis_event
     CHASSIS_TRY(kafka_event_validate(event, err));
     CHASSIS_TRY(kafka_choose_topic(&b->context.settings, options != NULL ? options->stream : NULL,
                                    (struct kafka_types){event->type, false}, &topic, err));
+    if (options != NULL && options == b->context.settings.caller_resends) {
+        CHASSIS_TRY(kafka_producer_require_topic(b->producer, topic, err));
+    }
     return kafka_producer_send(b->producer, topic, kafka_event_key(event), event, done, data, err);
 }
 

@@ -33,6 +33,8 @@ struct kafka_settings {
     struct kafka_certificate reloaded;
     struct chassis_config_list streams;
     const char *group_prefix;
+    /* An event with these options is in the SQL outbox. It does not wait for a missing topic. */
+    const struct chassis_publish_options *caller_resends;
 };
 
 struct kafka_handler; /* a handler of the service, with its metrics */

@@ -314,10 +314,27 @@ static void watch_topic(struct kafka_producer *p, const char *topic)
     for (size_t i = 0; i < p->context->settings.topics.n; i++) {
         struct listed_topic *t = &p->topics[i];
         if (!t->is_written && strcmp(t->name, topic) == 0) {
-            t->is_written = true;
             kafka_monitor_watch(p->monitor, topic, false);
+            t->is_written = true;
         }
     }
+}
+
+int kafka_producer_require_topic(struct kafka_producer *p, const char *topic,
+                                 struct chassis_error *err)
+{
+    watch_topic(p, topic);
+    enum kafka_presence presence = kafka_monitor_await_presence(p->monitor, topic);
+    if (presence == KAFKA_PRESENCE_UNKNOWN) {
+        return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
+                                 "Kafka has not said yet whether the topic '%s' exists", topic);
+    }
+    if (presence == KAFKA_MISSING) {
+        p->context->host->counter_add(p->context->host->refused, 1);
+        return chassis_error_set(err, CHASSIS_NOT_FOUND,
+                                 "the topic '%s' does not exist in Kafka: create it", topic);
+    }
+    return 0;
 }
 
 int kafka_producer_send(struct kafka_producer *p, const char *topic, struct chassis_view key,

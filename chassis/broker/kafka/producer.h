@@ -21,6 +21,10 @@ void kafka_producer_close(struct kafka_producer *p, uint64_t flush_ms);
 int kafka_producer_send(struct kafka_producer *p, const char *topic, struct chassis_view key,
                         const struct chassis_event *event, chassis_published_cb done, void *data,
                         struct chassis_error *err);
+/* Refuses a topic of the table that is missing, for which the library would keep an event for 30 s.
+ * CHASSIS_RESOURCE_EXHAUSTED: that is not known yet. The first call for a topic may wait for a second. */
+int kafka_producer_require_topic(struct kafka_producer *p, const char *topic,
+                                 struct chassis_error *err);
 /* Adds why events cannot be published, if so. */
 void kafka_producer_explain(struct kafka_producer *p, struct chassis_buf *why);
 

@@ -174,6 +174,15 @@ static int ask_for_members(const char *topic, struct kafka_start *start, struct 
     return rc;
 }
 
+int kafka_listing_ask(struct kafka_listing *listing, const char *group, struct chassis_error *err)
+{
+    struct kafka_start start = {.group = group, .listing = listing};
+    kafka_filters_init(&start.wanted);
+    int rc = ask_for_members("", &start, err);
+    kafka_filters_fini(&start.wanted);
+    return rc != 0 ? chassis_error_wrap(err, "ask its coordinator") : 0;
+}
+
 /* Takes the committed offsets. Their notes have the filters of earlier members, and the group's
  * beginning. A new partition has no note, so those of all lower partitions are read too. */
 static int ask_for_commits(rd_kafka_t *rk, struct kafka_start *start,

@@ -33,6 +33,8 @@ struct kafka_listing {
 
 /* Drops an answer that has come late, as the group may have changed. False once the client must end. */
 bool kafka_listing_tend(struct kafka_listing *listing, uint64_t now_ns);
+/* Asks for the members only to learn whether the coordinator answers. */
+int kafka_listing_ask(struct kafka_listing *listing, const char *group, struct chassis_error *err);
 /* Before the client ends. */
 void kafka_listing_fini(struct kafka_listing *listing);
 

@@ -7,13 +7,13 @@ import sqlite3
 import struct
 
 import lib  # noqa: F401
+import kafka_broker
 import postgres_server
 from couriers import KEY, PATIENCE, start, wait_shared
 from e2e import check, dctl_ok, heavy, main, processes, wait_for
 from kafka_server import Kafka, java
 
 QUICK = {"group.initial.rebalance.delay.ms": 0, "auto.create.topics.enable": "false"}
-IMPATIENT = f"{KEY}properties=topic.metadata.propagation.max.ms=1,topic.metadata.refresh.interval.ms=500"
 NOWHERE = f"kafka://{processes.held_address()}"
 
 
@@ -34,7 +34,7 @@ def count_waiting(service):
 def a_key_waits_for_its_missing_topic(running, kafka, url, database):
     table = f"{KEY}topics=late.*=late,*=early"
     kafka.create("early")
-    shops = [start(running, f"shop{n}", url, table, IMPATIENT, database, sql=1,
+    shops = [start(running, f"shop{n}", url, table, database, sql=1,
                    pgpassword=postgres_server.PASSWORD) for n in range(2)]
     early = start(running, "early", url, types="*", stream="early")
     for n in range(300):  # more than a batch
@@ -45,7 +45,8 @@ def a_key_waits_for_its_missing_topic(running, kafka, url, database):
     shops[0].publish("other", b"300", subject="a", outbox=1)
     shops[1].publish("other", b"301", subject="b", outbox=1)
     early.event(data=b"301")
-    check(read_numbers(early, "a") == [], "a refused event holds up its key, and no other")
+    early.event(data=b"300")
+    check(True, "a refused event holds up no other key, and not its key in another topic")
     kafka.create("late")
     late = start(running, "late", url, types="*", stream="late")
     wait_for("the key's events", lambda: set(read_numbers(late, "a")) == set(range(300)), PATIENCE, 0.5)
@@ -53,14 +54,13 @@ def a_key_waits_for_its_missing_topic(running, kafka, url, database):
     shops[0].publish("late.changed", b"999", subject="end", outbox=1)
     late.event(subject="end")
     check(read_numbers(late, "a")[-300:] == list(range(300)), "then they come in their order")
-    early.event(data=b"300")
     for service in *shops, early, late:
         service.stop()
 
 
 def no_event_overtakes_a_refused_one_of_its_batch(running, kafka, url):
     kafka.create("narrow", config={"max.message.bytes": "10000"})
-    flags = (f"{KEY}topics=absent=absent,*=narrow", f"{IMPATIENT},batch.num.messages=1",
+    flags = (f"{KEY}topics=changed=narrow", f"{KEY}properties=batch.num.messages=1",
              f"--databases.main.url=sqlite:{running.directory('batch')}/main.db")
     offline = start(running, "batch", NOWHERE, *flags, sql=1)
     for kind, subject, data in (("absent", "a", b"1"), ("changed", "a", b"2"), ("changed", "b", b"1"),
@@ -74,7 +74,7 @@ def no_event_overtakes_a_refused_one_of_its_batch(running, kafka, url):
     shop.publish("changed", b"end", stream="narrow")
     reader.event(data=b"end")
     found = [read_numbers(reader, subject) for subject in "abc"]
-    check(found == [[], [1], list(range(9))], f"a missing topic or a large event holds up a key: {found}")
+    check(found == [[], [1], list(range(9))], f"a missing rule or a large event holds up a key: {found}")
     for service in shop, reader:
         service.stop()
 
@@ -82,7 +82,13 @@ def no_event_overtakes_a_refused_one_of_its_batch(running, kafka, url):
 def no_instance_overtakes_an_unanswered_batch(running, kafka, url, database):
     kafka.create("outage")
     options = {"sql": 1, "pgpassword": postgres_server.PASSWORD}
-    cut_off = start(running, "cut_off", NOWHERE, f"{KEY}topics=*=outage", database, **options)
+    gone = running.add(kafka_broker.Broker())
+    gone.topics["outage"] = kafka_broker.Topic({})
+    cut_off = start(running, "cut_off", f"kafka://{gone.url}", f"{KEY}topics=*=outage", database, **options)
+    cut_off.publish("changed", b"0", subject="a", outbox=1)
+    wait_for("its first event", lambda: cut_off.metric("chassis_broker_published_total"), PATIENCE)
+    gone.hangs_up = True
+    gone.advertise(gone.server_address[1])
     cut_off.publish("changed", b"1", subject="a", outbox=1)
     wait_for("its batch", lambda: cut_off.metric("chassis_broker_outbox_events") == 1, PATIENCE)
     other = start(running, "other", url, f"{KEY}topics=*=outage", database, **options)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A subscriber whose coordinator fails just after it has assigned the partitions."""
+"""A subscriber whose coordinator fails, or whose brokers advertise a wrong address."""
 import lib  # noqa: F401
 import kafka_broker
 from couriers import KEY, PATIENCE, Courier
@@ -8,13 +8,14 @@ from e2e import check, main, processes, run, wait_for
 FILL_FREED = "glibc.malloc.tcache_count=0:glibc.malloc.perturb=165"  # so that a use of it is noticed
 
 
-def prepare(running):
+def prepare(running, **variables):
     """Returns a service that has not started, and the coordinator of its group."""
     broker = running.add(kafka_broker.Broker())
     coordinator = running.add(kafka_broker.Broker(beside=broker))
     broker.of_groups = coordinator.of_groups = coordinator
     broker.topics |= {name: kafka_broker.Topic({}) for name in ("orders", "dead-letters")}
-    shop = Courier("shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", types="*", group="billing")
+    shop = Courier("shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", types="*", group="billing",
+                   **variables)
     shop.env["GLIBC_TUNABLES"] = FILL_FREED
     return running.add(shop), coordinator
 
@@ -69,13 +70,68 @@ def a_late_answer_costs_no_rebalance(running):
     check((coordinator.joins, coordinator.describes) == (1, 2), "the same member has asked again")
 
 
-def a_wrong_address_of_the_coordinator_is_named(running):
+def a_wrong_address_of_the_coordinator_is_named_until_it_is_corrected(running):
     shop, coordinator = prepare(running)
-    right, wrong = coordinator.server_address, processes.held_address()
-    coordinator.server_address = right[0], int(wrong.rpartition(":")[2])
+    right, wrong = coordinator.server_address[1], processes.held_address()
+    coordinator.advertise(int(wrong.rpartition(":")[2]))
     shop.start(PATIENCE)
     wait_for("the check", lambda: wrong in shop.problems().get("subscriptions", ""), 45)
     check("gets no events" in shop.problems()["subscriptions"], shop.problems()["subscriptions"])
+    coordinator.advertise(right)
+    check_delivery(shop)
+
+
+def a_client_goes_back_to_the_url_when_no_broker_answers(running):
+    shop, coordinator = prepare(running, sql=1)
+    right = {broker: broker.server_address[1] for broker in coordinator.cluster}
+    wrong = processes.held_address()
+    check_delivery(shop.start(PATIENCE))
+    for broker in right:
+        broker.advertise(int(wrong.rpartition(":")[2]))
+    shop.reports("subscriptions", wrong)
+    shop.publish("changed", b"2", outbox=1)
+    for broker, port in right.items():
+        broker.advertise(port)
+    shop.event(data=b"2")
+    shop.wait_healthy()
+
+
+def a_leader_that_only_the_cluster_reaches_is_named(running):
+    shop, coordinator = prepare(running)
+    leader, wrong = coordinator.cluster[0], processes.held_address()
+    right = leader.server_address[1]
+    check_delivery(shop.start(PATIENCE))
+    leader.advertise(int(wrong.rpartition(":")[2]))
+    shop.reports("subscriptions", "has a leader that does not answer", wrong)
+    leader.advertise(right)
+    shop.wait_healthy()
+    check(coordinator.joins == 1, "the group has had no rebalance")
+
+
+def a_silent_coordinator_is_named_before_the_assignment(running):
+    shop, coordinator = prepare(running)
+    is_silent = [True]
+    coordinator.after_join = coordinator.before_describe = \
+        lambda: coordinator.changed.wait_for(lambda: not is_silent, PATIENCE)
+    shop.start(PATIENCE).reports("subscriptions", "gets no events")
+    check("ask its coordinator" in shop.problems()["subscriptions"], "the check has not waited for its limit")
+    with coordinator.changed:
+        is_silent.clear()
+        coordinator.changed.notify_all()
+    check_delivery(shop)
+
+
+def a_long_rebalance_is_no_problem(running):
+    shop, coordinator = prepare(running)
+    problems = []
+    coordinator.after_join = lambda: coordinator.changed.wait_for(lambda: len(problems) == 2, PATIENCE)
+
+    def look():
+        problems.append(shop.problems().get("subscriptions"))
+        coordinator.changed.notify_all()
+    coordinator.before_describe = look
+    check_delivery(shop.start(PATIENCE))
+    check(problems[:2] == [None, None], f"a coordinator that answers others is well: {problems}")
 
 
 def it_stops_while_it_waits_for_the_answer(running):
@@ -86,5 +142,7 @@ def it_stops_while_it_waits_for_the_answer(running):
 
 
 main(a_client_without_an_answer_is_replaced, a_late_answer_costs_no_rebalance,
-     a_coordinator_that_has_moved_is_found, a_wrong_address_of_the_coordinator_is_named,
+     a_coordinator_that_has_moved_is_found, a_wrong_address_of_the_coordinator_is_named_until_it_is_corrected,
+     a_client_goes_back_to_the_url_when_no_broker_answers, a_leader_that_only_the_cluster_reaches_is_named,
+     a_silent_coordinator_is_named_before_the_assignment, a_long_rebalance_is_no_problem,
      it_stops_while_it_waits_for_the_answer)

@@ -53,11 +53,59 @@ def only_the_holder_of_the_lock_deletes_events(running):
 
 def the_check_tells_a_refusal_from_an_outage(running):
     broker = running.add(kafka_broker.Broker())
-    broker.topics["orders"] = kafka_broker.Topic({})
+    broker.topics["orders"] = kafka_broker.Topic({"max.message.bytes": "1000"})
     shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", sql=1)
-    shop.publish("changed", subject="a", orderId=1, outbox=1)
+    shop.publish("changed", bytes(2000), subject="a", outbox=1)
     shop.reports("database_main", "wait in the outbox")
     check("has refused one" in shop.problems()["database_main"], "it points to the refusal")
+
+
+def list_stored(topic):
+    return b"".join(n for batch in topic.batches for n in re.findall(rb"number (\d)", batch[3]))
+
+
+def an_event_that_kafka_can_never_take_fails_its_transaction(running):
+    broker = running.add(kafka_broker.Broker())
+    topic = broker.topics["orders"] = kafka_broker.Topic({})
+    shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", sql=1)
+    for name in "orderId", "time", "delayms":
+        refusal = shop.try_publish("changed", b"number 1", subject="a", outbox=1, **{name: 1})
+        check(f"attribute '{name}'" in refusal, refusal)
+    shop.publish("changed", b"number 2", subject="a", outbox=1)
+    check(wait_for("the key's next event", lambda: list_stored(topic), PATIENCE) == b"2", "none was stored")
+
+
+def a_missing_topic_holds_up_no_other(running):
+    """The library would keep the first event for an hour. Kafka comes up after the service."""
+    broker = running.add(kafka_broker.Broker())
+    broker.hangs_up = True
+    orders = broker.topics["orders"] = kafka_broker.Topic({})
+    shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=customer=customers,*=orders",
+                 f"{KEY}properties=topic.metadata.propagation.max.ms=3600000", sql=1)
+    for n, kind, subject in (1, "customer", "7"), (2, "order", "8"), (3, "order", "7"), (4, "customer", "7"):
+        shop.publish(kind, b"number %d" % n, subject=subject, outbox=1)
+    broker.hangs_up = False
+    wait_for("another key", lambda: b"2" in list_stored(orders), PATIENCE)
+    wait_for("the same key in another topic", lambda: b"3" in list_stored(orders), PATIENCE)
+    shop.reports("publishing", "'customers' does not exist")
+    check("the topic 'customers' does not exist" in shop.output(), "the log names the topic")
+    customers = broker.topics["customers"] = kafka_broker.Topic({})
+    wait_for("the events that have waited", lambda: customers.high == 2, PATIENCE)
+    check(list_stored(customers) == b"14", "they are in order")
+
+
+def a_type_without_a_rule_holds_its_key_in_all_topics(running):
+    broker = running.add(kafka_broker.Broker())
+    topic = broker.topics["orders"] = kafka_broker.Topic({})
+    flags = f"kafka://{broker.url}", f"--databases.main.url=sqlite:{running.directory('db')}/main.db"
+    shop = start(running, "shop", *flags, f"{KEY}topics=shipped=orders", sql=1)
+    for n, kind, subject in (1, "paid", "a"), (2, "shipped", "a"), (3, "shipped", "b"):
+        shop.publish(kind, b"number %d" % n, subject=subject, outbox=1)
+    wait_for("the other key", lambda: topic.high, PATIENCE)
+    shop.stop()
+    start(running, "shop", *flags, f"{KEY}topics=*=orders", sql=1)
+    wait_for("all events", lambda: topic.high >= 3, PATIENCE)
+    check(list_stored(topic) == b"312", f"the new rule finds the key in order: {list_stored(topic)}")
 
 
 def refuse_the_second_of_three(running, size, *flags):
@@ -67,17 +115,16 @@ def refuse_the_second_of_three(running, size, *flags):
     shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", *flags,
                  f"--databases.main.url=postgres://drasi@127.0.0.1:{postgres.port}/shop",
                  pgpassword=postgres_server.PASSWORD, sql=1)
+    shop.publish("changed", subject="first", outbox=1)
+    wait_for("the first event", lambda: shop.metric("chassis_broker_published_total"), PATIENCE)
     with broker.changed:  # the three wait behind this event, and so make one batch
         shop.publish("changed", subject="other", outbox=1)
         wait_for("its batch", lambda: shop.metric("chassis_broker_outbox_events") == 1, PATIENCE)
         for n in b"123":
             shop.publish("changed", (b"number %c" % n).ljust(size), subject="a", outbox=1)
         broker.script = [(True, 0), (True, 0), (False, kafka_broker.TOO_LARGE)]
-
-    def list_stored():
-        return b"".join(n for batch in topic.batches for n in re.findall(rb"number (\d)", batch[3]))
-    wait_for("the refused event and its successor", lambda: list_stored().endswith(b"23"), PATIENCE)
-    return shop, list_stored()
+    wait_for("the refused event and its successor", lambda: list_stored(topic).endswith(b"23"), PATIENCE)
+    return shop, list_stored(topic)
 
 
 def large_events_wait_for_their_predecessor(running):
@@ -99,4 +146,6 @@ def a_refused_request_is_logged_once(running):
 
 main(a_lost_lock_is_logged_also_after_the_answer, a_refused_request_is_logged_once,
      large_events_wait_for_their_predecessor, an_overtaken_event_is_logged,
-     only_the_holder_of_the_lock_deletes_events, the_check_tells_a_refusal_from_an_outage)
+     only_the_holder_of_the_lock_deletes_events, the_check_tells_a_refusal_from_an_outage,
+     an_event_that_kafka_can_never_take_fails_its_transaction, a_missing_topic_holds_up_no_other,
+     a_type_without_a_rule_holds_its_key_in_all_topics)

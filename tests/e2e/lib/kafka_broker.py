@@ -1,6 +1,8 @@
 """One Kafka broker for librdkafka to talk to, which needs no Java: topics are
 made, configured, trimmed and removed, names collide, and answers can be scripted."""
+import contextlib
 import ctypes
+import socket
 import socketserver
 import struct
 import threading
@@ -89,6 +91,7 @@ class Broker(socketserver.ThreadingTCPServer):
         self.group_error = 0  # the answer to questions about a group's offsets
         self.of_groups = self.cluster[0]  # their coordinator
         self.hangs_up = False  # on each new connection
+        self.connections = set()
         self.joins = self.describes = 0  # requests to join a group, and to list its members
         self.after_join = self.before_describe = lambda: None
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -97,9 +100,21 @@ class Broker(socketserver.ThreadingTCPServer):
         self.shutdown()
         self.server_close()
 
+    def advertise(self, port):
+        """As after a restart with other advertised.listeners. It listens where it did."""
+        self.server_address = self.server_address[0], port
+        for connection in list(self.connections):
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+
+    def close_request(self, request):
+        self.connections.discard(request)
+        super().close_request(request)
+
     def finish_request(self, request, client_address):
         if self.hangs_up:
             return
+        self.connections.add(request)
         let_in = self.login is None
         try:
             request = self.tls.wrap_socket(request, server_side=True) if self.tls else request
