@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,7 @@ struct kafka_connection {
     rd_kafka_t *rk;
     struct kafka_access access;
     char *servers;
+    atomic_bool has_lost_broker;
     struct kafka_connection_options options;
     struct kafka_handshakes handshakes;
     pthread_mutex_t mutex; /* guards the fields below */
@@ -94,6 +96,9 @@ static void on_log(const rd_kafka_t *rk, int level, const char *facility, const 
     struct kafka_connection *c = rd_kafka_opaque(rk);
     char failure[KAFKA_TEXT_SIZE];
     const char *cause = strcmp(facility, "FAIL") == 0 ? guess_cause(&c->access, text) : NULL;
+    if (cause != NULL) {
+        c->has_lost_broker = true;
+    }
     if (cause != NULL && (level <= LOG_ERR || cause[0] != '\0' ||
                           strstr(text, "Connection setup timed out") != NULL)) {
         bool is_login = strstr(text, "SASL") != NULL;
@@ -109,15 +114,9 @@ static void on_log(const rd_kafka_t *rk, int level, const char *facility, const 
     }
 }
 
-/* The library has logged the cause already. Without this callback it would do so again.
- * Before 2.10 it replaces our addresses by those that the brokers advertise, and never goes back to
- * them. It adds only those that it has lost. */
-static void on_error(rd_kafka_t *rk, int error, const char *text, void *connection)
+/* The library has logged the cause already. Without this callback it would do so again. */
+static void on_error(rd_kafka_t *rk, int error, const char *text, void *opaque)
 {
-    const struct kafka_connection *c = connection;
-    if (error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN && rd_kafka_version() < 0x020a0000) {
-        (void)rd_kafka_brokers_add(rk, c->servers);
-    }
 }
 
 bool kafka_connection_get_failure(struct kafka_connection *c, char out[KAFKA_TEXT_SIZE])
@@ -227,7 +226,7 @@ static void note_secret(struct kafka_connection *c, const struct chassis_error *
 }
 
 /* A secret that cannot be read may be half replaced, so the old one stays. */
-void kafka_connection_renew_login(struct kafka_connection *c)
+static void renew_login(struct kafka_connection *c)
 {
     const struct kafka_access *a = &c->access;
     if (a->mechanism == NULL || !claim_renewal(c)) {
@@ -246,6 +245,17 @@ void kafka_connection_renew_login(struct kafka_connection *c)
         }
     }
     wipe_password(&password);
+}
+
+/* Before 2.10 the library replaces our addresses by those that the brokers advertise, and never goes
+ * back to them. It adds only those that it has lost, and uses them only if no other answers. */
+void kafka_connection_tend(struct kafka_connection *c)
+{
+    if (c->has_lost_broker && atomic_exchange(&c->has_lost_broker, false) &&
+        rd_kafka_version() < 0x020a0000) {
+        (void)rd_kafka_brokers_add(c->rk, c->servers);
+    }
+    renew_login(c);
 }
 
 /* --- opening and closing --- */

@@ -22,7 +22,7 @@ struct kafka_access {
     struct kafka_certificate reloaded;  /* of those two files */
     const char *mechanism;              /* of SASL, in capitals; NULL = no login */
     const char *user;                   /* OAUTHBEARER has none */
-    /* Reads the password, or the token of OAUTHBEARER. Runs in `open` and `renew_login`. */
+    /* Reads the password, or the token of OAUTHBEARER. Runs in `open` and `tend`. */
     int (*read_password)(void *data, struct chassis_buf *ret_password, struct chassis_error *err);
     void *data;
 };
@@ -50,8 +50,9 @@ rd_kafka_t *kafka_connection_get_client(const struct kafka_connection *c);
 /* The connection is the `opaque` of the library's callbacks. */
 void *kafka_connection_get_owner(const struct kafka_connection *c);
 
-/* Call it often. It reads the password again after a refused login, and a token every few seconds. */
-void kafka_connection_renew_login(struct kafka_connection *c);
+/* Call it often. It reads the password again after a refused login, and a token every few seconds.
+ * After a broker has failed, it lets the client try `servers` again. */
+void kafka_connection_tend(struct kafka_connection *c);
 /* Copies the last failure to reach a broker or to log in. Returns false if there is none. */
 bool kafka_connection_get_failure(struct kafka_connection *c, char out[KAFKA_TEXT_SIZE]);
 void kafka_connection_forget_failure(struct kafka_connection *c);

@@ -8,7 +8,8 @@
 enum {
     TOLERATED_MS = 10000, /* of failing commits */
     JOIN_TOLERATED_MS = 60000,
-    ASK_MS = 5000, /* of waiting for an assignment, between two questions to the coordinator */
+    MISSED_MS = 45000, /* the library logs a failure that repeats only every 30 s */
+    ASK_MS = 5000,     /* of waiting for an assignment, between two questions to the coordinator */
 };
 
 /* The library only logs that it cannot reach the coordinator, and tries again. */
@@ -17,7 +18,7 @@ static void note_connection(struct member *m)
     char text[KAFKA_TEXT_SIZE];
     if (kafka_connection_get_failure(m->client->connection, text) &&
         strstr(text, "GroupCoordinator") != NULL) {
-        m->misses_coordinator = true;
+        m->missed_until_ns = chassis_os_monotonic_ns() + MISSED_MS * CHASSIS_NS_PER_MS;
         if (m->state == MEMBER_WAIT_ASSIGNMENT) {
             chassis_error_set(&m->join_failure, CHASSIS_UNAVAILABLE, "%s", text);
         }
@@ -57,8 +58,9 @@ static bool is_overdue(const struct member *m, uint64_t now_ns)
 /* The library looks for a new address only if another broker becomes the coordinator. */
 bool kafka_member_has_old_address(struct member *m)
 {
-    return m->state != MEMBER_STEADY &&
-           (m->misses_coordinator || is_overdue(m, chassis_os_monotonic_ns())) &&
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    return m->group->name != NULL && m->state != MEMBER_STEADY &&
+           (now_ns < m->missed_until_ns || is_overdue(m, now_ns)) &&
            kafka_monitor_count_moves(m->group->monitor) != m->n_moves;
 }
 

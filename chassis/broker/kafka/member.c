@@ -40,7 +40,7 @@ static void enter_state(struct member *m, enum member_state state,
     if (m->state == MEMBER_STEADY || state == MEMBER_STEADY) { /* a failure was of another time */
         m->join_failure.code = 0;
     }
-    m->misses_coordinator = m->misses_coordinator && state != MEMBER_STEADY;
+    m->missed_until_ns = state != MEMBER_STEADY ? m->missed_until_ns : 0;
     m->silence.code = 0;
     m->offered = offer;
     m->state = state;
@@ -292,8 +292,8 @@ static void run_tick(struct member *m, uint64_t now_ns)
     (void)find_origin(m, NULL); /* long before the group has assigned its partitions */
     rd_kafka_poll(m->prober->rk, 0);
     kafka_fetcher_check(&m->fetcher, now_ns);
-    kafka_connection_renew_login(m->client->connection);
-    kafka_connection_renew_login(m->prober->connection);
+    kafka_connection_tend(m->client->connection);
+    kafka_connection_tend(m->prober->connection);
     const int64_t shares[KAFKA_GAUGES] = {
         [KAFKA_GAUGE_LAG] = kafka_fetcher_count_lag(&m->fetcher),
         [KAFKA_GAUGE_PARTITIONS] = (int64_t)m->fetcher.n_sources,

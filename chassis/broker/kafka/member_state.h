@@ -31,8 +31,8 @@ struct member {
     struct chassis_error join_failure;
     struct chassis_error silence; /* of the coordinator, when the prober last asked it */
     uint64_t asked_ns;
-    bool misses_coordinator; /* a connection to it has failed, and no assignment has come since */
-    unsigned n_moves;        /* of brokers, when the client was opened */
+    uint64_t missed_until_ns; /* until then, a failed connection to the coordinator counts */
+    unsigned n_moves;         /* of brokers, when the client was opened */
 
     struct chassis_buf note; /* for its commits */
     unsigned n_commits;      /* in flight */

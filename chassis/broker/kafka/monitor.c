@@ -49,6 +49,7 @@ struct kafka_monitor {
     pthread_cond_t changed;
     bool stopping, has_new_topic, connected;
     unsigned failures;
+    unsigned timeouts; /* in a row, of questions that a broker has taken */
     char failure[KAFKA_TEXT_SIZE];
     struct topic *topics[TOPICS_MAX];
     size_t n_topics;
@@ -113,6 +114,9 @@ static void note_topic(struct topic *t, const rd_kafka_metadata_topic_t *state)
                      (int)p->id);
         }
     }
+    if (t->problem[0] != '\0' || t->silent_partition >= state->partition_cnt) {
+        t->silence[0] = '\0'; /* nobody asks that leader again */
+    }
 }
 
 static void note_address(struct kafka_monitor *m, const rd_kafka_metadata_broker_t *broker)
@@ -144,6 +148,7 @@ static const rd_kafka_metadata_t *ask_for_topics(struct kafka_monitor *m)
     rd_kafka_resp_err_t error = rd_kafka_metadata(m->client->rk, 0, NULL, &answer, TIMEOUT_MS);
     rd_kafka_poll(m->client->rk, 0); /* its log has the cause of a failure */
     pthread_mutex_lock(&m->mutex);
+    m->timeouts = error == RD_KAFKA_RESP_ERR__TIMED_OUT ? m->timeouts + 1 : 0;
     m->failures = error != 0 ? m->failures + 1 : 0;
     if (error == 0) {
         kafka_connection_forget_failure(m->client->connection);
@@ -215,7 +220,10 @@ static bool await_next_round(struct kafka_monitor *m, bool answered)
     pthread_mutex_lock(&m->mutex);
     bool healthy = answered;
     for (size_t i = 0; i < m->n_topics; i++) {
-        healthy = healthy && m->topics[i]->problem[0] == '\0';
+        const struct topic *t = m->topics[i];
+        /* That one is watched also by a service that has no use for it, or no right. */
+        bool is_spare = !t->with_ends && strcmp(t->name, m->context->settings.dead_letters) == 0;
+        healthy = healthy && (is_spare || t->problem[0] == '\0');
     }
     uint64_t until_ns = chassis_os_monotonic_ns() +
                         (healthy ? HEALTHY_PAUSE_MS : UNHEALTHY_PAUSE_MS) * CHASSIS_NS_PER_MS;
@@ -234,7 +242,7 @@ static void *run_monitor(void *data)
     for (bool answered = false; await_next_round(m, answered);) {
         const rd_kafka_metadata_t *cluster = ask_for_topics(m);
         answered = cluster != NULL;
-        kafka_connection_renew_login(m->client->connection);
+        kafka_connection_tend(m->client->connection);
         if (answered) {
             for (int i = 0; i < cluster->broker_cnt; i++) {
                 ask_for_ends(m, &cluster->brokers[i]);
@@ -274,6 +282,9 @@ enum kafka_presence kafka_monitor_await_presence(struct kafka_monitor *m, const 
                                       t->watched_ns + FIRST_ANSWER_MS * CHASSIS_NS_PER_MS)) {
     }
     enum kafka_presence presence = t != NULL ? t->presence : KAFKA_NOT_MISSING;
+    if (presence == KAFKA_PRESENCE_UNKNOWN && m->timeouts > FAILURES_TOLERATED) {
+        presence = KAFKA_NOT_MISSING;
+    }
     pthread_mutex_unlock(&m->mutex);
     return presence;
 }
@@ -349,7 +360,7 @@ void kafka_monitor_explain_silence(struct kafka_monitor *m, const char *topic,
 {
     pthread_mutex_lock(&m->mutex);
     const struct topic *t = find_topic(m, topic);
-    if (t != NULL && t->problem[0] == '\0' && t->silence[0] != '\0' &&
+    if (t != NULL && t->silence[0] != '\0' &&
         chassis_os_monotonic_ns() > t->silent_ns + SILENCE_TOLERATED_MS * CHASSIS_NS_PER_MS) {
         kafka_add_problem(why, "the topic '%s' %s", topic, t->silence);
     }

@@ -19,7 +19,8 @@ void kafka_monitor_close(struct kafka_monitor *m);
 /* Adds a topic. `with_ends`: the leaders are asked for the last offsets of its partitions. */
 void kafka_monitor_watch(struct kafka_monitor *m, const char *topic, bool with_ends);
 enum kafka_presence { KAFKA_PRESENCE_UNKNOWN, KAFKA_MISSING, KAFKA_NOT_MISSING };
-/* In the first second in which a topic is watched, it waits for Kafka's answer. */
+/* In the first second in which a topic is watched, it waits for Kafka's answer. A topic is taken to
+ * exist if the monitor's broker is too slow to say, because another client may fare better. */
 enum kafka_presence kafka_monitor_await_presence(struct kafka_monitor *m, const char *topic);
 /* How often a broker has advertised another address than before. */
 unsigned kafka_monitor_count_moves(struct kafka_monitor *m);

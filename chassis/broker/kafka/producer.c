@@ -198,7 +198,7 @@ static void poll_client(struct chassis_task *task)
         return;
     }
     report_answers(p, client->rk);
-    kafka_connection_renew_login(client->connection);
+    kafka_connection_tend(client->connection);
     if (rd_kafka_fatal_error(client->rk, cause, sizeof cause) != 0) {
         kafka_log(p->context->host, WARN, "the producer has failed, and is replaced",
                   chassis_f_str("text", cause));

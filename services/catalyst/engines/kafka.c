@@ -70,7 +70,7 @@ static void *take_answers(void *data)
     struct cat_backend *backend = data;
     while (!atomic_load(&backend->stopping)) {
         rd_kafka_poll(backend->producer, 100);
-        kafka_connection_renew_login(backend->writing);
+        kafka_connection_tend(backend->writing);
     }
     return NULL;
 }
@@ -174,7 +174,7 @@ static int backend_connect(const struct cat_engine_plugin_options *options,
 static void tend(struct cat_backend *backend)
 {
     rd_kafka_poll(backend->consumer, 0);
-    kafka_connection_renew_login(backend->reading);
+    kafka_connection_tend(backend->reading);
 }
 
 /* ---- streams ---- */

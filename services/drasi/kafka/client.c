@@ -124,7 +124,7 @@ static int ask(struct kafka_client *k,
     rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR__TIMED_OUT;
     for (uint64_t try_ms = FIRST_TRY_MS; now_ms < until_ms; try_ms += FIRST_TRY_MS) {
         rd_kafka_poll(k->rk, 0);
-        kafka_connection_renew_login(k->connection);
+        kafka_connection_tend(k->connection);
         error = call(k, data, (int)MIN(try_ms, until_ms - now_ms));
         if (error == RD_KAFKA_RESP_ERR_NO_ERROR) {
             return 0;

@@ -267,6 +267,20 @@ def names_do_not_collide_in_kafka(running):
     check(streams[1].numbers() == [1], "also when the other name is free again")
 
 
+def a_corrected_address_of_kafka_is_used(running):
+    broker = running.add(kafka.Broker())
+    far = started(running, "kafka", broker.url)
+    far.store([1])
+    right, wrong = broker.server_address[1], processes.held_address()
+    broker.of_groups = None  # or the coordinator's old address would lead the reader back
+    broker.advertise(int(wrong.rpartition(":")[2]))
+    wait_for("the failure", lambda: "does not answer at its backend" in far.catalyst.output(), 120)
+    broker.of_groups = broker
+    broker.advertise(right)
+    far.store([2])
+    check(far.numbers() == [1, 2], "events are stored and read without a restart")
+
+
 def kafka_answers_strangely(running):
     broker = running.add(kafka.Broker())
     far = started(running, "kafka", broker.url)
@@ -374,4 +388,4 @@ if __name__ == "__main__":
          names_do_not_collide_in_kafka, kafka_answers_strangely, a_window_that_could_not_be_set_is_set_later,
          deleted_and_delayed_events_are_passed_over, groups_miss_nothing_after_a_server_lost_events,
          a_silent_server_does_not_hold_up_the_end, readers_of_many_streams_do_not_hold_up_the_end,
-         streams_that_cannot_be_opened_do_not_hold_up_the_end)
+         streams_that_cannot_be_opened_do_not_hold_up_the_end, a_corrected_address_of_kafka_is_used)

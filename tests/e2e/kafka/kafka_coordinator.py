@@ -108,6 +108,23 @@ def a_leader_that_only_the_cluster_reaches_is_named(running):
     check(coordinator.joins == 1, "the group has had no rebalance")
 
 
+def a_silent_leader_is_forgotten_with_its_partition(running):
+    shop, coordinator = prepare(running)
+    leader, wrong = coordinator.cluster[0], processes.held_address()
+    right, topic = leader.server_address[1], leader.topics["orders"]
+    del shop.env["GROUP"]
+    topic.others.append(kafka_broker.Topic({}))
+    shop.start(PATIENCE)
+    wait_for("its partitions", lambda: shop.gauge("partitions") == 2, PATIENCE)
+    leader.advertise(int(wrong.rpartition(":")[2]))
+    shop.reports("subscriptions", "does not answer", "for partition 1")
+    topic.others[0].leader = -1
+    shop.reports("subscriptions", "has no leader")
+    topic.others.clear()
+    leader.advertise(right)
+    wait_for("the check", lambda: "leader" not in shop.problems().get("subscriptions", ""), PATIENCE)
+
+
 def a_silent_coordinator_is_named_before_the_assignment(running):
     shop, coordinator = prepare(running)
     is_silent = [True]
@@ -145,4 +162,4 @@ main(a_client_without_an_answer_is_replaced, a_late_answer_costs_no_rebalance,
      a_coordinator_that_has_moved_is_found, a_wrong_address_of_the_coordinator_is_named_until_it_is_corrected,
      a_client_goes_back_to_the_url_when_no_broker_answers, a_leader_that_only_the_cluster_reaches_is_named,
      a_silent_coordinator_is_named_before_the_assignment, a_long_rebalance_is_no_problem,
-     it_stops_while_it_waits_for_the_answer)
+     a_silent_leader_is_forgotten_with_its_partition, it_stops_while_it_waits_for_the_answer)

@@ -94,6 +94,15 @@ def a_missing_topic_holds_up_no_other(running):
     check(list_stored(customers) == b"14", "they are in order")
 
 
+def a_broker_that_is_too_slow_for_the_checks_gets_events(running):
+    broker = running.add(kafka_broker.Broker())
+    topic = broker.topics["orders"] = kafka_broker.Topic({})
+    broker.before_metadata = lambda: broker.changed.wait_for(lambda: False, 2.5)
+    shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", sql=1)
+    shop.publish("changed", b"number 1", subject="a", outbox=1)
+    check(wait_for("the event", lambda: list_stored(topic), PATIENCE) == b"1", "it is stored")
+
+
 def a_type_without_a_rule_holds_its_key_in_all_topics(running):
     broker = running.add(kafka_broker.Broker())
     topic = broker.topics["orders"] = kafka_broker.Topic({})
@@ -148,4 +157,4 @@ main(a_lost_lock_is_logged_also_after_the_answer, a_refused_request_is_logged_on
      large_events_wait_for_their_predecessor, an_overtaken_event_is_logged,
      only_the_holder_of_the_lock_deletes_events, the_check_tells_a_refusal_from_an_outage,
      an_event_that_kafka_can_never_take_fails_its_transaction, a_missing_topic_holds_up_no_other,
-     a_type_without_a_rule_holds_its_key_in_all_topics)
+     a_type_without_a_rule_holds_its_key_in_all_topics, a_broker_that_is_too_slow_for_the_checks_gets_events)

@@ -9,7 +9,7 @@ import threading
 
 UNKNOWN_TOPIC, LEADER_NOT_AVAILABLE, INVALID_TOPIC, TOO_LARGE = 3, 5, 17, 10
 OUT_OF_RANGE, OUT_OF_ORDER, DUPLICATE, UNKNOWN_ERROR, BAD_LOGIN = 1, 45, 46, -1, 58
-TOO_MANY_REPLICAS, NOT_COORDINATOR = 38, 16
+TOO_MANY_REPLICAS, NO_COORDINATOR, NOT_COORDINATOR = 38, 15, 16
 DEFAULTS = {"retention.ms": "604800000", "retention.bytes": "-1", "cleanup.policy": "delete",
             "max.message.bytes": "1048588", "min.insync.replicas": "1"}
 # API key: (method, the newest version, which is the one that is understood)
@@ -68,6 +68,7 @@ class Topic:
         self.withheld = 0  # offsets behind `high`, from the start of an open transaction
         self.commits = {}  # the metadata of each group's offset
         self.replicas, self.fetched = -1, 0  # as asked for; bytes given to readers
+        self.leader = 1  # in the metadata; -1 = none
         self.others = []  # a Topic for each further partition; these can only be read
 
     def partition(self, n):
@@ -93,7 +94,7 @@ class Broker(socketserver.ThreadingTCPServer):
         self.hangs_up = False  # on each new connection
         self.connections = set()
         self.joins = self.describes = 0  # requests to join a group, and to list its members
-        self.after_join = self.before_describe = lambda: None
+        self.after_join = self.before_describe = self.before_metadata = lambda: None
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def remove(self):
@@ -178,12 +179,15 @@ class Broker(socketserver.ThreadingTCPServer):
         return pack("hA", 35 if r.version else 0, [pack("hhh", key, 0, v) for key, (_, v) in APIS.items()])
 
     def coordinator(self, _):
+        if self.of_groups is None:
+            return pack("hiSi", NO_COORDINATOR, -1, "", -1)
         return pack("hiSi", 0, 1 + self.cluster.index(self.of_groups), *self.of_groups.server_address)
 
     def producer_id(self, _):
         return pack("ihqh", 0, 0, 7, 0)
 
     def metadata(self, r):
+        self.before_metadata()
         topics, here = [], [pack("i", 1)]
         for name, in r.array("S"):
             topic = self.topics.get(name)
@@ -191,7 +195,7 @@ class Broker(socketserver.ThreadingTCPServer):
             if error == LEADER_NOT_AVAILABLE:
                 topic.electing -= 1
             holders = [pack("i", 1 + n) for n in range(max(topic.replicas, 1) if topic else 0)]
-            partitions = [] if error else [pack("hiiAA", 0, n, 1, holders, here)
+            partitions = [] if error else [pack("hiiAA", 0, n, topic.partition(n).leader, holders, here)
                                            for n in range(1 + len(topic.others))]
             topics.append(pack("hSbA", error, name, 0, partitions))
         brokers = [pack("iSiS", 1 + n, *one.server_address, "") for n, one in enumerate(self.cluster)]
