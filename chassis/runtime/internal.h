@@ -68,6 +68,8 @@ struct runtime_check {
     void *data;
     enum chassis_check_state state; /* at the last poll */
     struct chassis_gauge *gauge;
+    uint32_t logged_words; /* the hash of the cause that the log has */
+    uint64_t logged_ns;
 };
 
 struct runtime_closer {

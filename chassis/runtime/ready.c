@@ -55,8 +55,27 @@ static void add_problem(struct findings *f, const char *name, const char *why)
     chassis_buf_printf(&f->text, "%s%s: %s", f->text.len != 0 ? "; " : "", name, why);
 }
 
-static void log_change(struct chassis *c, const struct runtime_check *k, const char *why)
+/* Figures are left out, because many of them change at each poll. */
+static uint32_t hash_words(const char *why)
 {
+    uint32_t hash = 0;
+    for (; *why != '\0'; why++) {
+        hash = *why >= 'a' && *why <= 'z' ? hash * 31 + (uint32_t)*why : hash;
+    }
+    return hash;
+}
+
+static bool has_new_cause(const struct runtime_check *k, const char *why)
+{
+    enum { QUIET_MS = 15000 };
+    return k->state != CHASSIS_CHECK_OK && hash_words(why) != k->logged_words &&
+           chassis_os_monotonic_ns() > k->logged_ns + QUIET_MS * CHASSIS_NS_PER_MS;
+}
+
+static void log_change(struct chassis *c, struct runtime_check *k, const char *why)
+{
+    k->logged_words = hash_words(why);
+    k->logged_ns = chassis_os_monotonic_ns();
     if (k->state == CHASSIS_CHECK_OK) {
         chassis_log_info(c->log, "a check passes again", chassis_f_str("check", k->name));
     } else {
@@ -78,7 +97,7 @@ static void run_check(struct chassis *c, struct runtime_check *k, struct finding
         if (k->state != CHASSIS_CHECK_OK) {
             add_problem(f, k->name, text);
         }
-        if (k->state != was) {
+        if (k->state != was || has_new_cause(k, text)) {
             log_change(c, k, text);
         }
         if (k->state != was && k->state == CHASSIS_CHECK_OK) {

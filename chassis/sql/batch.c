@@ -72,6 +72,17 @@ void sql_batch_drop_unsent(struct sql_batch *b)
     b->n = n;
 }
 
+void sql_batch_drop_left_out(struct sql_batch *b)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < b->n; i++) {
+        if (!b->items[i].is_left_out) {
+            b->items[n++] = b->items[i];
+        }
+    }
+    b->n = n;
+}
+
 int64_t sql_batch_find_last_suspect(const struct sql_batch *b)
 {
     int64_t last = 0, n = 0;
@@ -97,11 +108,14 @@ const struct sql_outgoing *sql_batch_hold_refused(struct sql_batch *b, struct sq
     const struct sql_outgoing *early = NULL;
     holds = sql_batch_find_last_suspect(b) != 0 ? &of_batch : holds;
     for (struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
-        if (s->status == 0 && sql_holds_block(holds, s->key, s->n)) {
+        if (s->status == 0 &&
+            (sql_holds_block(holds, s->key, s->n) || sql_holds_block(&of_batch, s->key, s->n))) {
             s->status = CHASSIS_BUSY;
             early = early != NULL ? early : s;
         }
-        if (s->status != 0) {
+        if (s->is_left_out) {
+            sql_holds_add(&of_batch, s->key, s->n);
+        } else if (s->status != 0) {
             sql_holds_add(holds, s->key, s->n);
             holds->until_ms = holds->until_ms != 0 ? holds->until_ms : choose_retry_ms(s, now_ms);
         }
@@ -110,11 +124,33 @@ const struct sql_outgoing *sql_batch_hold_refused(struct sql_batch *b, struct sq
     return early;
 }
 
+/* One statement for all, because a key's backlog may be long. */
+static void write_holds(const struct sql_batch *b, int64_t until_ms, struct chassis_buf *script)
+{
+    size_t n = 0;
+    for (const struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
+        if (s->status == 0 || s->retry_ms == until_ms) {
+            continue;
+        }
+        if (n++ == 0) {
+            chassis_buf_printf(script,
+                               "UPDATE draft_outbox SET retry_ms = %" PRId64 " WHERE n IN (NULL",
+                               until_ms);
+        }
+        chassis_buf_printf(script, ",%" PRId64, s->n);
+    }
+    chassis_buf_append_str(script, n != 0 ? ");" : "");
+}
+
 void sql_batch_write_postponements(const struct sql_batch *b, const struct sql_holds *holds,
                                    int64_t now_ms, struct chassis_buf *script)
 {
+    if (holds != NULL) {
+        write_holds(b, holds->until_ms, script);
+        return;
+    }
     for (const struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
-        int64_t retry_ms = holds != NULL ? holds->until_ms : choose_retry_ms(s, now_ms);
+        int64_t retry_ms = choose_retry_ms(s, now_ms);
         if (s->status != 0 && s->retry_ms != retry_ms) {
             chassis_buf_printf(
                 script, "UPDATE draft_outbox SET retry_ms = %" PRId64 " WHERE n = %" PRId64 ";",

@@ -19,7 +19,9 @@ struct sql_outgoing {
     int64_t n, stored_ms, retry_ms;
     const struct chassis_event *event; /* until the last wave is answered */
     size_t size;
-    uint64_t key; /* 0 = its order does not matter */
+    uint64_t key;      /* 0 = its order does not matter */
+    const char *topic; /* of Kafka, until it is found closed; may be NULL */
+    bool is_left_out;  /* its topic is closed, so its row stays as it is */
     enum { SQL_UNSENT, SQL_SENT, SQL_KEPT /* the broker does not get it */ } state;
     int status; /* CHASSIS_BUSY: it waits behind another event */
 };
@@ -33,6 +35,7 @@ struct sql_batch {
  * size; 0 = no event is unsent. All earlier waves are answered. */
 size_t sql_batch_choose_wave(struct sql_batch *b, struct sql_outgoing *wave[SQL_BATCH_EVENTS]);
 void sql_batch_drop_unsent(struct sql_batch *b);
+void sql_batch_drop_left_out(struct sql_batch *b);
 /* Whether such a refusal may be the fault of another event of the same request. */
 static inline bool sql_batch_is_suspicious(int status)
 {
@@ -43,7 +46,7 @@ static inline bool sql_batch_is_suspicious(int status)
 int64_t sql_batch_find_last_suspect(const struct sql_batch *b);
 /* Holds the keys of refused events, unless those are suspects. Kafka may refuse an event that needed no
  * trial, and take a later one. That one stays too, so that it is sent again after it. Returns the first
- * such event, or NULL. */
+ * such event, or NULL. Events that are left out hold no key beyond the batch. */
 const struct sql_outgoing *sql_batch_hold_refused(struct sql_batch *b, struct sql_holds *holds,
                                                   int64_t now_ms);
 /* Writes the statements that postpone the events which stay: each by its age, or all as long as `holds`. */

@@ -70,6 +70,10 @@ int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct c
     struct sql_slot *slot = NULL;
     if (r->keeps_order) {
         hold_refused(r);
+        sql_batch_drop_left_out(&r->batch);
+    }
+    if (r->batch.n == 0) {
+        return 0;
     }
     CHASSIS_TRY(sql_take(r->db->writers, wait, &slot, why));
     int rc = write_outcome(r, slot, wait, why);

@@ -28,6 +28,7 @@ enum {
     HOLD_MS = 5000,    /* of the lock, while Catalyst does not answer */
     FROZEN_MS = 10000, /* after which the server takes the lock from a process that stands still */
     REST_MS = 100,     /* or each commit would read a batch in vain */
+    CLOSED_MS = 2500,  /* until the next tick of the keeper, which makes 3 s */
     MEASURE_MIN_MS = 900,
     MEASURE_MAX_MS = 30000,
     MEASURE_EVENTS_PER_MS = 20,
@@ -39,6 +40,7 @@ struct sql_relay *sql_relay_new(struct sql_database *db)
     struct chassis_label name = {"name", db->name};
     struct sql_relay *r = chassis_base_zalloc(sizeof *r);
     r->db = db;
+    sql_refusals_init(&r->refusals);
     chassis_arena_init(&r->arena, NULL, 0, 0);
     r->broker = db->c->brokers[0].broker;
     const char *url = chassis_runtime_broker_url(db->c, db->c->brokers[0].plugin->kind);
@@ -81,6 +83,8 @@ void sql_relay_free(struct sql_relay *r)
     if (r != NULL) {
         unlock(r);
         sql_holds_clear(&r->holds);
+        sql_closed_clear(&r->closed);
+        sql_refusals_fini(&r->refusals);
         chassis_arena_fini(&r->arena);
         chassis_buf_fini(&r->lock_name);
         free(r);
@@ -98,7 +102,7 @@ int sql_relay_check_event(const struct sql_relay *r, const struct chassis_event 
     return r->keeps_order ? kafka_event_validate(event, err) : 0;
 }
 
-/* Without a `text`, a refusal is not logged. */
+/* Without a `text`, a refusal is not logged. One that holds for all events of a type is logged rarely. */
 static void note_answer(struct sql_outgoing *sent, int status, const char *text)
 {
     struct sql_relay *r = sent->relay;
@@ -107,9 +111,13 @@ static void note_answer(struct sql_outgoing *sent, int status, const char *text)
         chassis_counter_add(r->published, 1);
     } else if (status != CHASSIS_SHUTTING_DOWN) {
         chassis_counter_add(r->refused, 1);
-        r->has_refused = true;
     }
-    if (status != 0 && status != CHASSIS_SHUTTING_DOWN && text != NULL) {
+    if (status == 0 || status == CHASSIS_SHUTTING_DOWN || text == NULL) {
+        return;
+    }
+    bool is_new = sql_refusals_note_cause(&r->refusals, text);
+    bool is_of_type = sql_closes_topic(status) || status == CHASSIS_FAILED_PRECONDITION;
+    if (is_new || !is_of_type || !r->keeps_order) {
         chassis_log_warn(r->db->log, "the broker refuses an event: it stays in the outbox",
                          chassis_f_str("database", r->db->name), chassis_f_i64("n", sent->n),
                          chassis_f_code(status), chassis_f_str("error", text));
@@ -130,7 +138,8 @@ static void on_answer(int status, const char *text, void *data)
 
 enum column { COLUMN_N, COLUMN_STORED_MS, COLUMN_RETRY_MS, COLUMN_EVENT, COLUMN_LAST };
 
-/* An event also waits if another process has postponed it. Its moment then becomes ours. */
+/* An event also waits if another process has postponed it. Its moment then becomes ours.
+ * A closed type is read only if somebody has changed the row's column. */
 static bool must_wait(struct sql_relay *r, const struct sql_outgoing *sent)
 {
     int64_t now_ms = sql_now_ms();
@@ -138,15 +147,8 @@ static bool must_wait(struct sql_relay *r, const struct sql_outgoing *sent)
     if (is_postponed && r->holds.until_ms == 0) {
         r->holds.until_ms = sent->retry_ms;
     }
-    return is_postponed || sql_holds_block(&r->holds, sent->key, sent->n);
-}
-
-static uint64_t hash_key(const struct sql_relay *r, const struct chassis_event *event)
-{
-    const char *topic = NULL;
-    (void)kafka_choose_topic(&r->kafka, NULL, (struct kafka_types){event->type, false}, &topic,
-                             NULL);
-    return sql_hash_key(event, topic);
+    return is_postponed || sql_holds_block(&r->holds, sent->key, sent->n) ||
+           sql_closed_has_type(&r->closed, sent->event->type);
 }
 
 static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chassis_sql_value *row,
@@ -162,8 +164,12 @@ static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chas
                                .stored_ms = row[COLUMN_STORED_MS].i64,
                                .retry_ms = row[COLUMN_RETRY_MS].i64,
                                .event = event,
-                               .size = encoded.len,
-                               .key = rc == 0 && r->keeps_order ? hash_key(r, event) : 0};
+                               .size = encoded.len};
+    if (rc == 0 && r->keeps_order) {
+        (void)kafka_choose_topic(&r->kafka, NULL, (struct kafka_types){event->type, false},
+                                 &s->topic, NULL);
+        s->key = sql_hash_key(event, s->topic);
+    }
     if (r->keeps_order && must_wait(r, s)) {
         s->state = SQL_KEPT;
         s->status = CHASSIS_BUSY;
@@ -175,8 +181,8 @@ static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chas
     return s;
 }
 
-/* Ends early if the broker's client takes no more, and leaves out events behind one that it has refused.
- * Returns false if it takes none. */
+/* Ends early if the broker's client takes no more, or a topic is closed. Leaves out the events behind a
+ * refused one of their key. Returns false if it takes none. */
 static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, size_t n)
 {
     struct chassis_error err = {0};
@@ -202,6 +208,9 @@ static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, siz
             sql_holds_add(&refused, s->key, s->n);
             r->unanswered--;
         }
+        if (r->keeps_order && sql_closes_topic(rc)) {
+            break;
+        }
     }
     sql_holds_clear(&refused);
     r->unanswered--;
@@ -219,6 +228,25 @@ static void end_pass(struct sql_relay *r)
     unlock(r);
 }
 
+/* The last value of `query` lists the closed types. Without any, `plain` does without that value. */
+static struct chassis_sql_query choose_query(const struct sql_relay *r, struct chassis_arena *arena,
+                                             const char *plain, struct chassis_sql_query query)
+{
+    if (r->closed.n_types == 0) {
+        query.text = plain;
+        query.n_values--;
+    } else {
+        sql_bind_lists(&query, r->db->engine->remote, arena);
+    }
+    return query;
+}
+
+/* The query BEGIN END. If a topic is closed, a condition between them has the parameter `n`. */
+#define WITHOUT_CLOSED(r, arena, begin, n, end, ...)                                               \
+    choose_query(r, arena, begin end,                                                              \
+                 CHASSIS_SQL(begin " AND type NOT IN ($" #n ")" end, __VA_ARGS__,                  \
+                             CHASSIS_SQL_LIST((r)->closed.types, (r)->closed.n_types)))
+
 static int read_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis_arena *arena,
                       struct chassis_sql_result *ret_rows, struct chassis_error *why)
 {
@@ -232,15 +260,15 @@ static int read_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis
     if (is_in_pass(r)) {
         int64_t to = MIN(r->last, r->cursor + r->distance * RANGE_EVENTS);
         return sql_run(wait,
-                       CHASSIS_SQL(COLUMNS DUE " AND n > $7 AND n <= $8 ORDER BY n LIMIT $4",
-                                   service, due_ms, SMALL_BYTES, BATCH_EVENTS, known_ms, known,
-                                   r->cursor, to),
+                       WITHOUT_CLOSED(r, arena, COLUMNS DUE " AND n > $7 AND n <= $8", 9,
+                                      " ORDER BY n LIMIT $4", service, due_ms, SMALL_BYTES,
+                                      BATCH_EVENTS, known_ms, known, r->cursor, to),
                        arena, ret_rows, why);
     }
     int rc = sql_run(wait,
-                     CHASSIS_SQL(COLUMNS ", (SELECT max(n) FROM draft_outbox)" DUE
-                                         " ORDER BY n LIMIT $4",
-                                 service, due_ms, SMALL_BYTES, BATCH_EVENTS, known_ms, known),
+                     WITHOUT_CLOSED(r, arena, COLUMNS ", (SELECT max(n) FROM draft_outbox)" DUE, 7,
+                                    " ORDER BY n LIMIT $4", service, due_ms, SMALL_BYTES,
+                                    BATCH_EVENTS, known_ms, known),
                      arena, ret_rows, why);
     r->last = ret_rows->n_rows == BATCH_EVENTS ? ret_rows->cells[COLUMN_LAST].i64 : 0;
     return rc;
@@ -339,6 +367,10 @@ static bool send_waves(struct sql_relay *r, struct sql_wait *wait)
 {
     struct sql_outgoing *wave[BATCH_EVENTS];
     while (r->unanswered == 0) {
+        if (r->closed.n_topics == 0) {
+            r->opens_ns = chassis_os_monotonic_ns() + CLOSED_MS * CHASSIS_NS_PER_MS;
+        }
+        sql_closed_review_batch(&r->closed, &r->batch);
         size_t n = sql_batch_choose_wave(&r->batch, wave);
         if (n == 0) {
             chassis_arena_fini(&r->arena);
@@ -375,6 +407,10 @@ static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle
         CHASSIS_TRY(r->keeps_order ? review_holds(r, wait, why) : 0);
     }
     int rc = read_batch(r, wait, &r->arena, &rows, why);
+    if (rc == 0 && rows.n_rows == 0 && r->closed.n_types != 0 && is_in_pass(r)) {
+        r->distance = DISTANCE_MAX; /* beyond the rows of the closed topics */
+        rc = read_batch(r, wait, &r->arena, &rows, why);
+    }
     if (rc == 0) {
         r->distance = distance_of(&rows);
         rc = add_rows(r, &rows, wait, why);
@@ -429,11 +465,12 @@ static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error
     int64_t now_ms = sql_now_ms();
     const char *service = r->db->c->name;
     chassis_arena_init(&arena, NULL, 0, 0);
-    int rc = sql_run(wait,
-                     CHASSIS_SQL("SELECT 1 FROM draft_outbox WHERE service = $1 AND retry_ms <= $2"
-                                 " LIMIT 1",
-                                 service, now_ms),
-                     &arena, &rows, why);
+    int rc =
+        sql_run(wait,
+                WITHOUT_CLOSED(r, &arena,
+                               "SELECT 1 FROM draft_outbox WHERE service = $1 AND retry_ms <= $2",
+                               3, " LIMIT 1", service, now_ms),
+                &arena, &rows, why);
     bool due = rows.n_rows != 0;
     if (rc == 0 && (measure_is_due(r) ||
                     (!due && (r->db->in_memory || chassis_gauge_value(r->events) != 0)))) {
@@ -445,7 +482,9 @@ static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error
         if (rc == 0) {
             r->measured_ns = chassis_os_monotonic_ns();
             chassis_gauge_set(r->events, rows.cells[0].i64);
-            r->has_refused = r->has_refused && rows.cells[0].i64 != 0;
+            if (rows.cells[0].i64 == 0) {
+                sql_refusals_forget_last(&r->refusals);
+            }
             chassis_gauge_set(r->age,
                               rows.cells[1].i64 < now_ms ? (now_ms - rows.cells[1].i64) / 1000 : 0);
         }
@@ -471,6 +510,8 @@ static int step(struct sql_relay *r, enum sql_relay_state *ret_state, struct cha
     }
     if (is_in_pass(r)) {
         r->wanted = true;
+    } else if (r->lock == NULL && r->batch.n == 0 && chassis_os_monotonic_ns() >= r->opens_ns) {
+        sql_closed_clear(&r->closed); /* between passes, so that their rows are read in order */
     }
     if (rc == 0 && (!r->wanted || r->broker == NULL || measure_is_due(r))) {
         rc = look(r, &wait, why);
@@ -516,9 +557,9 @@ void sql_relay_problems(struct sql_relay *r, struct chassis_buf *ret_why)
         chassis_buf_printf(ret_why, "%" PRId64 " events wait in the outbox: set brokers.%s.url",
                            events, r->db->c->brokers[0].plugin->kind);
     } else if (chassis_gauge_value(r->age) * 1000 >= LATE_MS) {
-        chassis_buf_printf(
-            ret_why, "%" PRId64 " events wait in the outbox, the oldest for %" PRId64 " s%s",
-            events, chassis_gauge_value(r->age),
-            r->has_refused ? ": the broker has refused one, and the log says why" : "");
+        chassis_buf_printf(ret_why,
+                           "%" PRId64 " events wait in the outbox, the oldest for %" PRId64 " s",
+                           events, chassis_gauge_value(r->age));
+        sql_refusals_explain(&r->refusals, ret_why);
     }
 }

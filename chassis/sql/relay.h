@@ -6,8 +6,9 @@
 #define CHASSIS_SQL_RELAY_H
 
 #include "broker/kafka/settings.h"
-#include "sql/batch.h"
+#include "sql/closed.h"
 #include "sql/internal.h"
+#include "sql/refusals.h"
 #include "sql/sent.h"
 
 struct sql_relay {
@@ -25,13 +26,16 @@ struct sql_relay {
     bool keeps_order;           /* of each key */
     struct kafka_settings kafka;
     struct sql_holds holds;
+    struct sql_closed closed;
+    uint64_t opens_ns;    /* when the closed topics are tried again */
     int64_t singly_until; /* the events up to this number are sent one by one */
     struct sql_sent kept;
     atomic_size_t unanswered;
-    atomic_bool has_logged_suspect;   /* of this wave */
-    atomic_bool wanted;               /* the table may have events that are due */
-    struct chassis_error failure;     /* of the last step */
-    atomic_bool failing, has_refused; /* the latter since the outbox was last empty */
+    atomic_bool has_logged_suspect; /* of this wave */
+    atomic_bool wanted;             /* the table may have events that are due */
+    struct chassis_error failure;   /* of the last step */
+    atomic_bool failing;
+    struct sql_refusals refusals;
     struct chassis_gauge *events, *age;
     struct chassis_counter *published, *refused;
 };

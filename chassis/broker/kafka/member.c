@@ -146,6 +146,10 @@ static void on_rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t change,
         enter_state(m, MEMBER_WAIT_OFFSETS, rd_kafka_topic_partition_list_copy(partitions));
     } else {
         enter_state(m, MEMBER_WAIT_ASSIGNMENT, NULL);
+        if (rd_kafka_assignment_lost(rk)) {
+            chassis_error_set(&m->join_failure, CHASSIS_UNAVAILABLE,
+                              "it has lost its coordinator or its membership, and joins again");
+        }
         rd_kafka_assign(rk, NULL);
     }
 }
@@ -333,7 +337,8 @@ static int consume_events(struct member *m, struct chassis_error *err)
         if (kafka_member_has_old_address(m)) {
             kafka_log(g->context->host, INFO, "a broker has a new address: the member joins again",
                       chassis_f_str("topic", g->topic), chassis_f_str("group", g->name));
-            return chassis_error_set(err, CHASSIS_UNAVAILABLE, "a broker has a new address");
+            return chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                     "a broker has a new address, so it joins again");
         }
         poll_client(m, 0);
         uint64_t now_ns = chassis_os_monotonic_ns();
@@ -469,7 +474,8 @@ static int run_client(struct member *m, struct chassis_error *err)
     return rc;
 }
 
-static void run_membership(struct member *m)
+/* Returns why it has ended; the code is 0 if the subscriptions have changed. */
+static struct chassis_error run_membership(struct member *m)
 {
     struct kafka_group *g = m->group;
     kafka_gauges_open(&m->gauges, g);
@@ -484,18 +490,24 @@ static void run_membership(struct member *m)
         kafka_member_report_problems(m, chassis_os_monotonic_ns());
         await_wake(g, time_after(RETRY_MS));
     }
+    return failure;
 }
 
 void kafka_member_run(struct kafka_group *g)
 {
     struct kafka_origin origin = {0};
+    struct chassis_error failure = {
+        0}; /* the check names it until the next member has partitions */
     for (bool subscribed = true; subscribed;) {
-        struct member m = {
-            .group = g, .origin = &origin, .fetcher.group = g, .unassigned_ns = time_after(0)};
+        struct member m = {.group = g,
+                           .origin = &origin,
+                           .fetcher.group = g,
+                           .unassigned_ns = time_after(0),
+                           .join_failure = failure};
         kafka_filters_init(&m.own);
         subscribed = await_subscriptions(g, &m.own);
         if (subscribed) {
-            run_membership(&m);
+            failure = run_membership(&m);
         }
         kafka_filters_fini(&m.own);
         chassis_buf_fini(&m.note);

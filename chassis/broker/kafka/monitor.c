@@ -33,7 +33,7 @@ struct topic {
     struct partition *partitions;
     char problem[128], replicas[128], silence[400];
     int32_t silent_partition; /* which `silence` names */
-    uint64_t silent_ns;       /* when that began */
+    uint64_t tolerated_ns;    /* until when that is no problem */
 };
 
 struct address {
@@ -141,6 +141,19 @@ static void set_connected(struct kafka_monitor *m, bool connected)
     m->connected = connected;
 }
 
+/* An outage of the cluster is over for a topic only when its leader answers too. */
+static void note_outage(struct kafka_monitor *m)
+{
+    for (size_t i = 0; i < m->n_topics; i++) {
+        struct topic *t = m->topics[i];
+        if (t->with_ends && t->n_partitions != 0 && t->silence[0] == '\0') {
+            snprintf(t->silence, sizeof t->silence, "has not answered since Kafka's outage");
+            t->silent_partition = 0;
+        }
+        t->tolerated_ns = 0;
+    }
+}
+
 /* Returns the answer, or NULL. */
 static const rd_kafka_metadata_t *ask_for_topics(struct kafka_monitor *m)
 {
@@ -157,6 +170,9 @@ static const rd_kafka_metadata_t *ask_for_topics(struct kafka_monitor *m)
     }
     if (error == 0 || m->failures > FAILURES_TOLERATED) {
         set_connected(m, error == 0);
+    }
+    if (m->failures > FAILURES_TOLERATED) {
+        note_outage(m);
     }
     for (int i = 0; error == 0 && i < answer->topic_cnt; i++) {
         struct topic *t = find_topic(m, answer->topics[i].topic);
@@ -179,7 +195,9 @@ static void note_end(struct topic *t, const rd_kafka_topic_partition_t *p, bool 
         t->partitions[p->partition].end = p->offset;
     }
     if (is_silent) {
-        t->silent_ns = t->silence[0] == '\0' ? chassis_os_monotonic_ns() : t->silent_ns;
+        if (t->silence[0] == '\0') {
+            t->tolerated_ns = chassis_os_monotonic_ns() + SILENCE_TOLERATED_MS * CHASSIS_NS_PER_MS;
+        }
         snprintf(t->silence, sizeof t->silence,
                  "has a leader that does not answer: broker %d at %s:%d, for partition %d",
                  (int)leader->id, leader->host, leader->port, (int)p->partition);
@@ -360,8 +378,7 @@ void kafka_monitor_explain_silence(struct kafka_monitor *m, const char *topic,
 {
     pthread_mutex_lock(&m->mutex);
     const struct topic *t = find_topic(m, topic);
-    if (t != NULL && t->silence[0] != '\0' &&
-        chassis_os_monotonic_ns() > t->silent_ns + SILENCE_TOLERATED_MS * CHASSIS_NS_PER_MS) {
+    if (t != NULL && t->silence[0] != '\0' && chassis_os_monotonic_ns() > t->tolerated_ns) {
         kafka_add_problem(why, "the topic '%s' %s", topic, t->silence);
     }
     pthread_mutex_unlock(&m->mutex);

@@ -77,7 +77,14 @@ def a_wrong_address_of_the_coordinator_is_named_until_it_is_corrected(running):
     shop.start(PATIENCE)
     wait_for("the check", lambda: wrong in shop.problems().get("subscriptions", ""), 45)
     check("gets no events" in shop.problems()["subscriptions"], shop.problems()["subscriptions"])
+    seen = []
+    coordinator.after_join = lambda: coordinator.changed.wait_for(lambda: seen, PATIENCE)
     coordinator.advertise(right)
+    wait_for("the new client", lambda: coordinator.joins, PATIENCE)
+    shop.reports("subscriptions", "a broker has a new address")
+    with coordinator.changed:
+        seen.append(True)
+        coordinator.changed.notify_all()
     check_delivery(shop)
 
 
@@ -108,6 +115,21 @@ def a_leader_that_only_the_cluster_reaches_is_named(running):
     check(coordinator.joins == 1, "the group has had no rebalance")
 
 
+def an_outage_ends_when_the_leader_answers(running):
+    shop, coordinator = prepare(running)
+    leader, wrong = coordinator.cluster[0], processes.held_address()
+    check_delivery(shop.start(PATIENCE))
+    for broker in leader, coordinator:
+        broker.hangs_up = True
+        broker.advertise(broker.server_address[1])
+    shop.reports("subscriptions", "no broker of Kafka answers")
+    leader.advertise(int(wrong.rpartition(":")[2]))
+    leader.hangs_up = coordinator.hangs_up = False
+    shop.reports("subscriptions", "has a leader that does not answer")
+    passed = [line for line in shop.output().splitlines() if "passes again" in line]
+    check(not any('"subscriptions"' in line for line in passed), "the check has not passed in between")
+
+
 def a_silent_leader_is_forgotten_with_its_partition(running):
     shop, coordinator = prepare(running)
     leader, wrong = coordinator.cluster[0], processes.held_address()
@@ -120,6 +142,7 @@ def a_silent_leader_is_forgotten_with_its_partition(running):
     shop.reports("subscriptions", "does not answer", "for partition 1")
     topic.others[0].leader = -1
     shop.reports("subscriptions", "has no leader")
+    wait_for("the new cause in the log", lambda: "has no leader" in shop.output(), PATIENCE)
     topic.others.clear()
     leader.advertise(right)
     wait_for("the check", lambda: "leader" not in shop.problems().get("subscriptions", ""), PATIENCE)
@@ -162,4 +185,5 @@ main(a_client_without_an_answer_is_replaced, a_late_answer_costs_no_rebalance,
      a_coordinator_that_has_moved_is_found, a_wrong_address_of_the_coordinator_is_named_until_it_is_corrected,
      a_client_goes_back_to_the_url_when_no_broker_answers, a_leader_that_only_the_cluster_reaches_is_named,
      a_silent_coordinator_is_named_before_the_assignment, a_long_rebalance_is_no_problem,
-     a_silent_leader_is_forgotten_with_its_partition, it_stops_while_it_waits_for_the_answer)
+     a_silent_leader_is_forgotten_with_its_partition, an_outage_ends_when_the_leader_answers,
+     it_stops_while_it_waits_for_the_answer)

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """The outbox in PostgreSQL, while the scripted Kafka holds back its answer."""
+import contextlib
 import re
+import sqlite3
 
 import lib  # noqa: F401
 import kafka_broker
@@ -94,6 +96,52 @@ def a_missing_topic_holds_up_no_other(running):
     check(list_stored(customers) == b"14", "they are in order")
 
 
+def store_backlog(db, n_rows, n_types):
+    """Replaces the one row by numbered copies, with 997 keys."""
+    with db:
+        service, event, ms = db.execute("SELECT service, event, stored_ms FROM draft_outbox").fetchone()
+        db.execute("DELETE FROM draft_outbox")
+        for n in range(n_rows):
+            copy = event.replace(b"TTT", b"%03d" % (n % n_types)).replace(b"KKK", b"%03d" % (n % 997))
+            db.execute("INSERT INTO draft_outbox (service, id, type, event, stored_ms) VALUES (?,?,?,?,?)",
+                       (service, n, f"late.{n % n_types:03}", copy.replace(b"NNNNN", b"%05d" % n), ms))
+
+
+def send_backlog_late(running, n_rows, n_types):
+    """Returns how many events were refused, and how many rows postponed, while their topic was missing."""
+    broker, path = running.add(kafka_broker.Broker()), f"{running.directory('db')}/main.db"
+    orders = broker.topics["orders"] = kafka_broker.Topic({})
+    flags = (f"kafka://{broker.url}", f"--databases.main.url=sqlite:{path}",
+             f"{KEY}topics=late.*=late,*=orders")
+    first = start(running, "first", *flags, sql=1)
+    first.publish("late.TTT", b"<NNNNN>", subject="KKK", outbox=1)
+    first.kill()
+    with contextlib.closing(sqlite3.connect(path, timeout=30)) as db:
+        store_backlog(db, n_rows, n_types)
+        shop = start(running, "shop", *flags, sql=1)
+        shop.publish("order", b"1", subject="001", outbox=1)
+        wait_for("the event behind the backlog", lambda: orders.high, PATIENCE)
+        shop.reports("database_main", "the topic 'late' does not exist")
+        check(shop.output().count("the broker refuses an event") <= 3, "the log says so once a minute")
+        postponed, = db.execute("SELECT count(*) FROM draft_outbox WHERE retry_ms").fetchone()
+    refused = shop.metric('chassis_sql_outbox_refused_total{name="main"}')
+    late = broker.topics["late"] = kafka_broker.Topic({})
+    wait_for("the backlog", lambda: late.high >= n_rows, PATIENCE)
+    stored = [int(n) for batch in late.batches for n in re.findall(rb"<(\d{5})>", batch[3])]
+    check(sorted(stored, key=lambda n: n % 997) == sorted(range(n_rows), key=lambda n: n % 997),
+          "each event comes once, and each key in order")
+    return refused, postponed
+
+
+def a_backlog_for_a_missing_topic_is_left_alone(running):
+    refused, postponed = send_backlog_late(running, 10000, 3)
+    check(refused < 100 and postponed == 0, f"{refused} events were tried, and {postponed} rows changed")
+
+
+def the_types_that_no_query_leaves_out_wait_by_their_keys(running):
+    check(send_backlog_late(running, 3000, 300)[1] != 0, "beyond 256 types, rows are postponed")
+
+
 def a_broker_that_is_too_slow_for_the_checks_gets_events(running):
     broker = running.add(kafka_broker.Broker())
     topic = broker.topics["orders"] = kafka_broker.Topic({})
@@ -157,4 +205,5 @@ main(a_lost_lock_is_logged_also_after_the_answer, a_refused_request_is_logged_on
      large_events_wait_for_their_predecessor, an_overtaken_event_is_logged,
      only_the_holder_of_the_lock_deletes_events, the_check_tells_a_refusal_from_an_outage,
      an_event_that_kafka_can_never_take_fails_its_transaction, a_missing_topic_holds_up_no_other,
-     a_type_without_a_rule_holds_its_key_in_all_topics, a_broker_that_is_too_slow_for_the_checks_gets_events)
+     a_type_without_a_rule_holds_its_key_in_all_topics, a_broker_that_is_too_slow_for_the_checks_gets_events,
+     a_backlog_for_a_missing_topic_is_left_alone, the_types_that_no_query_leaves_out_wait_by_their_keys)
