@@ -139,7 +139,7 @@ static void on_answer(int status, const char *text, void *data)
 enum column { COLUMN_N, COLUMN_STORED_MS, COLUMN_RETRY_MS, COLUMN_EVENT, COLUMN_LAST };
 
 /* An event also waits if another process has postponed it. Its moment then becomes ours.
- * A closed type is read only if somebody has changed the row's column. */
+ * So does one of a closed type, which no query can leave out. */
 static bool must_wait(struct sql_relay *r, const struct sql_outgoing *sent)
 {
     int64_t now_ms = sql_now_ms();
@@ -228,23 +228,25 @@ static void end_pass(struct sql_relay *r)
     unlock(r);
 }
 
-/* The last value of `query` lists the closed types. Without any, `plain` does without that value. */
+/* The last two values of `query` are for closed topics. Without any, `plain` does without them. */
 static struct chassis_sql_query choose_query(const struct sql_relay *r, struct chassis_arena *arena,
                                              const char *plain, struct chassis_sql_query query)
 {
     if (r->closed.n_types == 0) {
         query.text = plain;
-        query.n_values--;
+        query.n_values -= 2;
     } else {
         sql_bind_lists(&query, r->db->engine->remote, arena);
     }
     return query;
 }
 
-/* The query BEGIN END. If a topic is closed, a condition between them has the parameter `n`. */
-#define WITHOUT_CLOSED(r, arena, begin, n, end, ...)                                               \
+/* The query BEGIN END. If a topic is closed, a condition between them has the parameters `a` and `b`.
+ * It lets postponed rows through, because the holds must have the keys of all those. */
+#define WITHOUT_CLOSED(r, arena, begin, a, b, end, ...)                                            \
     choose_query(r, arena, begin end,                                                              \
-                 CHASSIS_SQL(begin " AND type NOT IN ($" #n ")" end, __VA_ARGS__,                  \
+                 CHASSIS_SQL(begin " AND (retry_ms > $" #a " OR type NOT IN ($" #b "))" end,       \
+                             __VA_ARGS__, sql_now_ms(),                                            \
                              CHASSIS_SQL_LIST((r)->closed.types, (r)->closed.n_types)))
 
 static int read_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis_arena *arena,
@@ -260,14 +262,14 @@ static int read_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis
     if (is_in_pass(r)) {
         int64_t to = MIN(r->last, r->cursor + r->distance * RANGE_EVENTS);
         return sql_run(wait,
-                       WITHOUT_CLOSED(r, arena, COLUMNS DUE " AND n > $7 AND n <= $8", 9,
+                       WITHOUT_CLOSED(r, arena, COLUMNS DUE " AND n > $7 AND n <= $8", 9, 10,
                                       " ORDER BY n LIMIT $4", service, due_ms, SMALL_BYTES,
                                       BATCH_EVENTS, known_ms, known, r->cursor, to),
                        arena, ret_rows, why);
     }
     int rc = sql_run(wait,
                      WITHOUT_CLOSED(r, arena, COLUMNS ", (SELECT max(n) FROM draft_outbox)" DUE, 7,
-                                    " ORDER BY n LIMIT $4", service, due_ms, SMALL_BYTES,
+                                    8, " ORDER BY n LIMIT $4", service, due_ms, SMALL_BYTES,
                                     BATCH_EVENTS, known_ms, known),
                      arena, ret_rows, why);
     r->last = ret_rows->n_rows == BATCH_EVENTS ? ret_rows->cells[COLUMN_LAST].i64 : 0;
@@ -469,7 +471,7 @@ static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error
         sql_run(wait,
                 WITHOUT_CLOSED(r, &arena,
                                "SELECT 1 FROM draft_outbox WHERE service = $1 AND retry_ms <= $2",
-                               3, " LIMIT 1", service, now_ms),
+                               3, 4, " LIMIT 1", service, now_ms),
                 &arena, &rows, why);
     bool due = rows.n_rows != 0;
     if (rc == 0 && (measure_is_due(r) ||

@@ -8,7 +8,7 @@ import lib  # noqa: F401
 import kafka_broker
 import postgres_server
 from couriers import KEY, PATIENCE, start
-from e2e import check, main, wait_for
+from e2e import check, main, processes, wait_for
 
 WARNING = "the outbox has lost its lock"
 OVERTAKEN = "Kafka has stored an event before"
@@ -142,6 +142,33 @@ def the_types_that_no_query_leaves_out_wait_by_their_keys(running):
     check(send_backlog_late(running, 3000, 300)[1] != 0, "beyond 256 types, rows are postponed")
 
 
+def a_forbidden_topic_hides_no_held_key(running):
+    """The deletions leave as many postponed rows as the relay would know without the hidden ones."""
+    broker, path = running.add(kafka_broker.Broker()), f"{running.directory('db')}/main.db"
+    a, other = broker.topics["a"], broker.topics["other"] = kafka_broker.Topic({}), kafka_broker.Topic({})
+    flags = f"--databases.main.url=sqlite:{path}", f"{KEY}topics=a=a,*=other"
+    first = start(running, "first", f"kafka://{processes.held_address()}", *flags, sql=1)
+    for kind, size, subject in ("a", 1010000, 1), ("a", 0, 1), ("b", 1010000, 2), ("b", 1010000, 3):
+        first.publish(kind, b"number 1".ljust(size), subject=subject, outbox=1)
+    first.kill()
+    with contextlib.closing(sqlite3.connect(path, timeout=30, isolation_level=None)) as db:
+        db.execute("UPDATE draft_outbox SET stored_ms = stored_ms - 15000")  # so long they are held
+        shop = start(running, "shop", f"kafka://{broker.url}", *flags, sql=1)
+        wait_for("four held rows", lambda: db.execute("SELECT min(retry_ms) FROM draft_outbox").fetchone()[0])
+        a.is_forbidden = True
+        shop.publish("a", subject="9", outbox=1)
+        wait_for("the refusal", lambda: "PERMISSION_DENIED" in shop.output(), PATIENCE)
+        db.execute("DELETE FROM draft_outbox WHERE n = 4")
+        shop.publish("b", subject="7", outbox=1)
+        wait_for("the other topic's event", lambda: other.high and not db.execute(
+            "SELECT n FROM draft_outbox WHERE n = 6").fetchall(), PATIENCE)
+        db.execute("DELETE FROM draft_outbox WHERE n IN (1, 3)")
+    a.is_forbidden = False
+    shop.publish("a", b"number 2", subject="1", outbox=1)
+    wait_for("the key's events", lambda: len(list_stored(a)) == 2, PATIENCE)
+    check(list_stored(a) == b"12", f"they are in order: {list_stored(a)}")
+
+
 def a_broker_that_is_too_slow_for_the_checks_gets_events(running):
     broker = running.add(kafka_broker.Broker())
     topic = broker.topics["orders"] = kafka_broker.Topic({})
@@ -206,4 +233,5 @@ main(a_lost_lock_is_logged_also_after_the_answer, a_refused_request_is_logged_on
      only_the_holder_of_the_lock_deletes_events, the_check_tells_a_refusal_from_an_outage,
      an_event_that_kafka_can_never_take_fails_its_transaction, a_missing_topic_holds_up_no_other,
      a_type_without_a_rule_holds_its_key_in_all_topics, a_broker_that_is_too_slow_for_the_checks_gets_events,
-     a_backlog_for_a_missing_topic_is_left_alone, the_types_that_no_query_leaves_out_wait_by_their_keys)
+     a_backlog_for_a_missing_topic_is_left_alone, the_types_that_no_query_leaves_out_wait_by_their_keys,
+     a_forbidden_topic_hides_no_held_key)

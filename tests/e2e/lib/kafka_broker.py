@@ -9,7 +9,7 @@ import threading
 
 UNKNOWN_TOPIC, LEADER_NOT_AVAILABLE, INVALID_TOPIC, TOO_LARGE = 3, 5, 17, 10
 OUT_OF_RANGE, OUT_OF_ORDER, DUPLICATE, UNKNOWN_ERROR, BAD_LOGIN = 1, 45, 46, -1, 58
-TOO_MANY_REPLICAS, NO_COORDINATOR, NOT_COORDINATOR = 38, 15, 16
+TOO_MANY_REPLICAS, NO_COORDINATOR, NOT_COORDINATOR, FORBIDDEN = 38, 15, 16, 29
 DEFAULTS = {"retention.ms": "604800000", "retention.bytes": "-1", "cleanup.policy": "delete",
             "max.message.bytes": "1048588", "min.insync.replicas": "1"}
 # API key: (method, the newest version, which is the one that is understood)
@@ -68,6 +68,7 @@ class Topic:
         self.withheld = 0  # offsets behind `high`, from the start of an open transaction
         self.commits = {}  # the metadata of each group's offset
         self.replicas, self.fetched = -1, 0  # as asked for; bytes given to readers
+        self.is_forbidden = False  # to writers
         self.leader = 1  # in the metadata; -1 = none
         self.others = []  # a Topic for each further partition; these can only be read
 
@@ -237,6 +238,8 @@ class Broker(socketserver.ThreadingTCPServer):
         first, (stored, error) = topic.high, self.script.pop(0) if self.script else (True, 0)
         if len(batch) > int((DEFAULTS | topic.config)["max.message.bytes"]):
             stored, error = False, TOO_LARGE
+        if topic.is_forbidden:
+            stored, error = False, FORBIDDEN
         if stored:
             last, _, time = struct.unpack_from(">iqq", batch, 23)
             topic.high += last + 1
