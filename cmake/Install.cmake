@@ -27,9 +27,13 @@ foreach(name IN LISTS CHASSIS_OUTSIDE)
 endforeach()
 list(JOIN CHASSIS_PKGS " " CHASSIS_PKGS)
 if(NOT CHASSIS_GRPC_STATIC_LIBS) # with all of Abseil, which is slow to find
+    pkg_check_modules(DRAFT_RE2 QUIET re2) # grpc.pc names its library, but not what that needs
+    if(DRAFT_RE2_FOUND)
+        set(re2 re2)
+    endif()
     execute_process(COMMAND ${CMAKE_COMMAND} -E env # gRPC may have been found by CMAKE_PREFIX_PATH
         --modify "PKG_CONFIG_PATH=path_list_append:${DRAFT_OUTSIDE_grpc_LIBDIR}/pkgconfig"
-        ${PKG_CONFIG_EXECUTABLE} ${PKG_CONFIG_ARGN} --static --libs-only-l grpc
+        ${PKG_CONFIG_EXECUTABLE} ${PKG_CONFIG_ARGN} --static --libs-only-l grpc ${re2}
         OUTPUT_VARIABLE found OUTPUT_STRIP_TRAILING_WHITESPACE)
     set(CHASSIS_GRPC_STATIC_LIBS "${found}" CACHE INTERNAL "")
 endif()

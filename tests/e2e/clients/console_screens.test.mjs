@@ -12,7 +12,7 @@ const TRACE = "0af7651916cd43dd8448eb211c80319c";
 // HAProxy, except that it refuses a configuration with the word "poison".
 const PICKY = `#!/bin/sh
 if [ "$1" = -c ] && grep -q poison "$3"; then echo '[ALERT] poison: not with me ${MARKUP}' >&2; exit 1; fi
-exec haproxy "$@"
+PATH=$PATH:/usr/sbin exec haproxy "$@"
 `;
 
 // Markup, then one word up to this length.

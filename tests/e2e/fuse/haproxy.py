@@ -154,7 +154,7 @@ if [ "$1" = -c ] && grep -q poison "$3"; then
     echo "[ALERT] poison: not with me" >&2
     exit 1
 fi
-exec haproxy "$@"
+PATH=$PATH:/usr/sbin exec haproxy "$@"
 """
 
 

@@ -44,7 +44,8 @@ class System:
         (self.root / "asked").touch()
         for name, text in (("apt-get", APT), ("cmake", 'echo "cmake $*" >>"$SYSTEM/asked"'),
                            ("dpkg-query", DPKG_QUERY),
-                           ("sudo", 'exec "$@"'), ("sh", 'shift 4; apt-get install "$@"')):
+                           ("sudo", '[ "$1" != -n ] || shift; exec "$@"'),
+                           ("sh", 'shift 4; apt-get install "$@"')):
             self.program(name, text)
 
     def program(self, name, text):

@@ -55,6 +55,7 @@ def become_user():
     for name, text in {"setgroups": "deny", "uid_map": "1000 0 1", "gid_map": "1000 0 1"}.items():
         Path("/proc/self", name).write_text(text)
     os.environ.update(PATH=DEBIAN_PATH, HOME=str(HOME))
+    os.environ["GCOV_PREFIX"] = f"{HOME}/counters"  # with --coverage; the build is read-only here
     check(run(["id", "-u"]).out == "1000\n" and not shutil.which("haproxy"), "a normal user")
 
 

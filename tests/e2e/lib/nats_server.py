@@ -7,7 +7,7 @@ from e2e import processes, wait_for
 
 
 class Nats:
-    name = program = "nats-server"
+    name, program = "nats-server", "/usr/sbin/nats-server"
 
     def __init__(self):
         self.directory = processes.workdir("nats")

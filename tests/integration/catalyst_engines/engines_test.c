@@ -322,9 +322,17 @@ struct nats {
 
 static void nats_start(struct nats *nats)
 {
-    char *argv[] = {"nats-server", "-js",       "-sd", nats->directory,
-                    "-a",          "127.0.0.1", "-p",  nats->port,
-                    "-l",          NULL,        NULL};
+    char *argv[] = {"/usr/sbin/nats-server",
+                    "-js",
+                    "-sd",
+                    nats->directory,
+                    "-a",
+                    "127.0.0.1",
+                    "-p",
+                    nats->port,
+                    "-l",
+                    NULL,
+                    NULL};
     char log[300];
     snprintf(log, sizeof log, "%s/log", nats->directory);
     argv[9] = log;
