@@ -3,7 +3,7 @@
 not written and counts it as written. What the next process acknowledges must survive a loss of power."""
 import lib  # noqa: F401
 from e2e import check, client, main, note, processes, status_of, wait_for
-from small_disk import MIB, Failing
+from small_disk import MIB, Failing, private_mounts
 
 FLAGS = ["--raft.segment_size=1MiB", "--raft.reserve=4MiB", "--raft.store_size=32MiB"]
 LARGE = "v" * 60000
@@ -42,4 +42,5 @@ def read_all(c):
     return answer[0] if code == "OK" else None
 
 
+private_mounts()
 main(what_is_acknowledged_after_a_failed_sync_survives_a_power_loss)

@@ -174,10 +174,11 @@ def a_revoked_machine_closes_its_entry_port(running):
         until("the reason", lambda: "because the certificate is revoked" in readiness())
         shell(f"dctl machine certificate operator --host {ADDRESSES['n3']} --to /mnt/home/new")
         on("n3", f"""for x in pem key; do
-                         cp {files}.$x old.$x; cat /mnt/home/new/operator.$x >{files}.$x
+                         cp {files}.$x /mnt/home/old.$x; cat /mnt/home/new/operator.$x >{files}.$x
                      done""")
         until("with another certificate it opens", is_open)
-        on("n3", f"kill -9 $(cat /run/draft-fuse.pid); for x in pem key; do cat old.$x >{files}.$x; done")
+        on("n3", f"""kill -9 $(cat /run/draft-fuse.pid)
+                     for x in pem key; do cat /mnt/home/old.$x >{files}.$x; done""")
         check(is_open(), "HAProxy outlives Fuse")
         boot("n3")
         until("a Fuse that starts stops it too", lambda: not is_open())

@@ -25,6 +25,10 @@ BLOBS, UPDATES = Path("/var/lib/draft/blobs/sha256"), Path("/var/lib/draft/updat
 NEVER_READY = {"config": "service.entrypoint: http://127.0.0.1:1\n", "ready_within": "1s"}
 
 
+def resize_disk(size):
+    hosts.shell(f"mount -n --options-mode ignore -o remount,size={size} /var/lib")
+
+
 def publishing(running):
     p = Project(running.directory("project"))
     check((p.folder / "release.key").stat().st_mode & 0o777 == 0o600, "the key is private")
@@ -127,9 +131,9 @@ def downloads_go_on_after_a_cut(running):
     server.repair()
     image = json.loads(p.update.read_text().splitlines()[2])["images"][0]
     room = size - kept + int(image["unpackedBytes"]) + 2_000_000  # enough, but not for those bytes again
-    hosts.shell(f"mount -n -o remount,size={shutil.disk_usage('/var/lib').used + room} /var/lib")
+    resize_disk(shutil.disk_usage("/var/lib").used + room)
     board.ok("pull")
-    hosts.shell("mount -n -o remount,size=400m /var/lib")
+    resize_disk("400m")
     check(server.sent - p.update.stat().st_size == size - kept, f"only the other {size - kept} are fetched")
     check(list(board.running()) == ["echo@1"], "and the release runs")
 
@@ -193,9 +197,9 @@ def bad_updates_are_refused(running):
         board.refuses("is damaged")
         check(not list(BLOBS.glob(f"{blob.name}*")), "nothing of that blob is kept")
     blob.write_bytes(good)
-    hosts.shell(f"mount -n -o remount,size={shutil.disk_usage('/var/lib').used + 500_000} /var/lib")
+    resize_disk(shutil.disk_usage("/var/lib").used + 500_000)
     board.refuses("MB are free")
-    hosts.shell("mount -n -o remount,size=400m /var/lib")
+    resize_disk("400m")
     board.ok("pull")
     check(list(board.running()) == ["echo@3"] and board.state()["refusal"] == "", "then it is applied")
 
@@ -318,7 +322,7 @@ def full_disk():
         while not ended.wait(0.002):
             fill()
 
-    hosts.shell(f"mount -n -o remount,size={shutil.disk_usage('/var/lib').used + 100_000} /var/lib")
+    resize_disk(shutil.disk_usage("/var/lib").used + 100_000)
     with open("/var/lib/filler", "wb", buffering=0) as filler:
         fill()
         writer = threading.Thread(target=keep_full)
@@ -328,7 +332,8 @@ def full_disk():
         finally:
             ended.set()
             writer.join()
-    hosts.shell("rm /var/lib/filler; mount -n -o remount,size=400m /var/lib")
+    hosts.shell("rm /var/lib/filler")
+    resize_disk("400m")
 
 
 DENIED = """

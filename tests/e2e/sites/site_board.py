@@ -181,9 +181,10 @@ def the_centre_stages_updates(running):
     check("is held" in board.ok("pull") and board.running() == before, "also while Blueprint is down")
     site.blueprint.start(PATIENCE)
     stage("hlod")
-    hosts.shell("mount -n -o remount,size=$(df --output=used -k /var/lib | tail -1 | tr -d ' ')k /var/lib")
+    hosts.shell("mount -n --options-mode ignore "
+                "-o remount,size=$(df --output=used -k /var/lib | tail -1 | tr -d ' ')k /var/lib")
     board.refuses("is not remembered")
-    hosts.shell("mount -n -o remount,size=400m /var/lib")
+    hosts.shell("mount -n --options-mode ignore -o remount,size=400m /var/lib")
     board.refuses("has not listed")
     p.publish(2, environment="canary")
     stage("canary")
