@@ -8,6 +8,7 @@ import select
 import shutil
 import socket
 import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
@@ -391,6 +392,9 @@ def a_slow_lookup_succeeds_and_a_silent_one_holds_nobody_up(running):
 
 
 def root_restores_for_the_owner_of_the_directory(running):
+    if os.geteuid() != 0:
+        print("skipped: needs root, to give a folder away")
+        sys.exit(77)
     source = running.cluster(1)
     dctl_ok(source.endpoint, "kv", "set", "k", "v")
     dctl_ok(source.endpoint, "cluster", "backup", f"{source.directory}/backup")
