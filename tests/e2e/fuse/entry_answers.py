@@ -118,6 +118,9 @@ def close_before_a_slow_connection(door, busy):
             first.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
             first.sendall(b"HTTP/1.1 100 Continue\r\n\r\n")
             first.shutdown(socket.SHUT_RDWR)
+            with suppress(OSError):  # HAProxy 3.0 writes the line when the client has closed too
+                connection.getresponse()
+            connection.close()
             wait_for("its line", lambda: "/busy" in {line["path"] for line in door.lines()})
 
 
