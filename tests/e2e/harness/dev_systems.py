@@ -109,6 +109,8 @@ def llhttp_is_unpacked_where_apt_cannot_install_it(running):
     for multi_arch, installs in (("allowed", True), ("no", False)):
         system = System(running, "bookworm")
         system.install_raft()
+        packages = system.root / "cmake/packages.txt"  # Debian 13 has no such file
+        packages.write_text(packages.read_text().replace("/usr/share/llhttp/llhttp.c", "/bin/sh"))
         system.program("dpkg-query", f'[ "$4" != nodejs ] || echo "ii {multi_arch}"')
         system.program("dpkg", '[ -f "$2" ] && mkdir -p "$3/usr/share"')
         system.program("cmake", '[ ! -d "$DRAFT_LLHTTP" ] || echo unpacked >>"$SYSTEM/asked"')
