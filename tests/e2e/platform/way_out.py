@@ -264,6 +264,18 @@ def a_full_follower_of_catalyst_beside_a_dead_one(running):
     wait_for("that writes are accepted", lambda: nodes.write() == "", PATIENCE, 0.1)
 
 
+def a_backup_names_the_room_that_it_lacks(running):
+    nodes = Blueprint(running, 1, mib=96)
+    for n in range(16):
+        nodes.client.set(f"large/{n}", os.urandom(250000).hex(), seconds=30)
+    nodes.leave_free(4 * MIB)
+    path = f"{running.directory('backup')}/file"
+    refused = dctl(nodes.endpoint, "cluster", "backup", path)
+    check(refused.code != 0 and re.search(r"the disk of this node lacks \d+ bytes", refused.err), refused.err)
+    nodes.disks[0].free()
+    wait_for("a backup", lambda: dctl(nodes.endpoint, "cluster", "backup", path).code == 0, PATIENCE, 0.5)
+
+
 @heavy(FILLS)
 def a_follower_without_room_for_two_stores_catches_up(running):
     """It has 8 MB of data, and gets a checkpoint of 16 MB."""
@@ -334,5 +346,5 @@ main(blueprint_alone, blueprint_as_three, catalyst_alone, catalyst_as_three, dra
      a_full_follower_catches_up_with_deletions, the_folder_moves_to_a_larger_disk,
      a_start_without_a_free_byte_says_what_to_do,
      full_followers_of_catalyst, a_full_follower_of_catalyst_beside_a_dead_one,
-     a_follower_without_room_for_two_stores_catches_up,
+     a_follower_without_room_for_two_stores_catches_up, a_backup_names_the_room_that_it_lacks,
      *[all_that_the_latest_release_has_filled, full_followers_of_draco, full_followers_of_drasi] * ALL)
