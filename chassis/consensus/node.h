@@ -426,6 +426,7 @@ struct chassis_consensus {
     _Atomic uint64_t checkpoint_written; /* worker -> loop: bytes of the one in flight */
     uint64_t checkpoint_due_ns;          /* of replicated streams, by time; 0 = not set */
     uint64_t checkpoint_store_bytes;     /* size of the store at the last one */
+    uint64_t checkpoint_lacked;          /* bytes on the disk, at the last attempt */
     uint64_t checkpoint_retry;           /* applied index when one failed */
     atomic_bool checkpoint_wanted;       /* any thread: the store or the last one is in doubt */
     uint64_t checkpoint_wanted_ns;       /* earliest time for the next such one */

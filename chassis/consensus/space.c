@@ -140,8 +140,7 @@ struct disk_plan space_plan(struct chassis_consensus *n)
 
 uint64_t chassis_consensus_checkpoint_lacks(struct chassis_consensus *n)
 {
-    uint64_t needed = n->space.used_bytes + space_plan(n).kept_free;
-    return needed - MIN(needed, n->space.free_bytes);
+    return n->checkpoint_lacked;
 }
 
 bool space_wants_checkpoint(const struct chassis_consensus *n)

@@ -36,7 +36,7 @@ void chassis_consensus_set_compactor(struct chassis_consensus *node, bool (*comp
  * holds its checkpoint. It does not change while the node runs. */
 uint64_t chassis_consensus_store_most(struct chassis_consensus *node);
 
-/* The free space that a checkpoint lacks on this node, or 0. */
+/* The free space for lack of which the last checkpoint was not begun, or 0. */
 uint64_t chassis_consensus_checkpoint_lacks(struct chassis_consensus *node);
 
 /* ---- for the other parts ---- */

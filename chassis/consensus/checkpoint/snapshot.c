@@ -29,9 +29,10 @@ struct snapshot_job {
     int status;
     struct chassis_error err;
     struct checkpoint_header header;
-    uint64_t kept_bytes;  /* of the disk, which a checkpoint must leave free */
-    uint64_t store_bytes; /* when it began */
-    bool for_room;        /* the disk was low then */
+    uint64_t kept_bytes;    /* of the disk, which a checkpoint must leave free */
+    uint64_t lacking_bytes; /* for that */
+    uint64_t store_bytes;   /* when it began */
+    bool for_room;          /* the disk was low then */
     char path[512];
     char part[512]; /* the fetched file */
     snapshot_cb fetched;
@@ -165,6 +166,7 @@ static void on_written(struct chassis_task *task)
     struct chassis_consensus *n = job->n;
     atomic_store(&n->checkpoint_written, 0);
     n->space.checked_ns = 0; /* the next tick measures */
+    n->checkpoint_lacked = job->lacking_bytes;
     if (job->status == 0 && job->header.index == n->checkpoint_index) {
         rewritten(n);
     } else if (job->status == 0) {
@@ -188,17 +190,18 @@ static void on_written(struct chassis_task *task)
 
 /* A checkpoint is about as large as the store's data. It must not use up the reserve that accepted
  * commands need. A longer log is the lesser harm. */
-static int check_room(struct chassis_consensus *n, uint64_t kept_bytes, struct chassis_error *err)
+static int check_room(struct chassis_consensus *n, struct snapshot_job *job)
 {
     struct chassis_store_space space;
-    uint64_t free_bytes;
+    uint64_t free_bytes, kept_bytes = job->kept_bytes;
     if (n->store->ops->space(n->store, &space) != 0 ||
         n->disk->ops->space(n->disk, n->directory, &free_bytes) != 0 ||
         free_bytes >= space.used_bytes + kept_bytes) {
         return 0;
     }
+    job->lacking_bytes = space.used_bytes + kept_bytes - free_bytes;
     return chassis_error_set(
-        err, CHASSIS_NO_SPACE,
+        &job->err, CHASSIS_NO_SPACE,
         "'%s' has %llu bytes free, a checkpoint takes up to %llu and %llu must "
         "stay free (see raft.reserve)",
         n->directory, (unsigned long long)free_bytes, (unsigned long long)space.used_bytes,
@@ -231,7 +234,7 @@ static void write_run(struct chassis_task *task)
     struct chassis_consensus *n = job->n;
     struct chassis_txn *txn;
     uint64_t newest;
-    job->status = check_room(n, job->kept_bytes, &job->err);
+    job->status = check_room(n, job);
     if (job->status == 0) {
         job->status = chassis_store_begin(n->store, false, &txn, &job->err);
     }

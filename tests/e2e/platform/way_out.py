@@ -268,7 +268,9 @@ def a_backup_names_the_room_that_it_lacks(running):
     nodes = Blueprint(running, 1, mib=96)
     for n in range(16):
         nodes.client.set(f"large/{n}", os.urandom(250000).hex(), seconds=30)
+    os.kill(nodes.nodes[0].server.pid, signal.SIGSTOP)  # or it writes a checkpoint while one fits
     nodes.leave_free(4 * MIB)
+    os.kill(nodes.nodes[0].server.pid, signal.SIGCONT)
     path = f"{running.directory('backup')}/file"
     refused = dctl(nodes.endpoint, "cluster", "backup", path)
     check(refused.code != 0 and re.search(r"the disk of this node lacks \d+ bytes", refused.err), refused.err)
