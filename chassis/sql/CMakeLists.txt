@@ -1,7 +1,7 @@
 chassis_module(NAME sql LAYER 7
-    SOURCES advertise.c arrays.c batch.c closed.c constraints.c database.c events.c fields.c group_commit.c health.c holds.c keeper.c
-        message.c migrate.c migration_files.c nested.c outcome.c page.c pool.c refusals.c relay.c result.c scan.c sent.c
-        service.c stalls.c statement.c times.c transaction.c wait.c
+    SOURCES advertise.c arrays.c backlog.c batch.c closed.c constraints.c database.c events.c fields.c group_commit.c health.c holds.c keeper.c
+        message.c migrate.c migration_files.c nested.c outcome.c page.c pool.c reader.c refusals.c relay.c result.c scan.c sent.c
+        service.c settled.c stalls.c statement.c times.c transaction.c wait.c
     DEPS base log metrics os proto auth trace rpc broker runtime)
 
 # A service exports nothing, so an engine has its own copy of what it uses of the chassis.

@@ -72,11 +72,11 @@ void sql_batch_drop_unsent(struct sql_batch *b)
     b->n = n;
 }
 
-void sql_batch_drop_left_out(struct sql_batch *b)
+void sql_batch_drop_kept(struct sql_batch *b)
 {
     size_t n = 0;
     for (size_t i = 0; i < b->n; i++) {
-        if (!b->items[i].is_left_out) {
+        if (b->items[i].status == 0) {
             b->items[n++] = b->items[i];
         }
     }
@@ -116,7 +116,7 @@ const struct sql_outgoing *sql_batch_hold_refused(struct sql_batch *b, struct sq
         if (s->is_left_out) {
             sql_holds_add(&of_batch, s->key, s->n);
         } else if (s->status != 0) {
-            sql_holds_add(holds, s->key, s->n);
+            sql_holds_add_row(holds, s->key, s->n);
             holds->until_ms = holds->until_ms != 0 ? holds->until_ms : choose_retry_ms(s, now_ms);
         }
     }
@@ -124,31 +124,9 @@ const struct sql_outgoing *sql_batch_hold_refused(struct sql_batch *b, struct sq
     return early;
 }
 
-/* One statement for all, because a key's backlog may be long. */
-static void write_holds(const struct sql_batch *b, int64_t until_ms, struct chassis_buf *script)
+void sql_batch_write_postponements(const struct sql_batch *b, int64_t now_ms,
+                                   struct chassis_buf *script)
 {
-    size_t n = 0;
-    for (const struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
-        if (s->status == 0 || s->retry_ms == until_ms) {
-            continue;
-        }
-        if (n++ == 0) {
-            chassis_buf_printf(script,
-                               "UPDATE draft_outbox SET retry_ms = %" PRId64 " WHERE n IN (NULL",
-                               until_ms);
-        }
-        chassis_buf_printf(script, ",%" PRId64, s->n);
-    }
-    chassis_buf_append_str(script, n != 0 ? ");" : "");
-}
-
-void sql_batch_write_postponements(const struct sql_batch *b, const struct sql_holds *holds,
-                                   int64_t now_ms, struct chassis_buf *script)
-{
-    if (holds != NULL) {
-        write_holds(b, holds->until_ms, script);
-        return;
-    }
     for (const struct sql_outgoing *s = b->items; s < b->items + b->n; s++) {
         int64_t retry_ms = choose_retry_ms(s, now_ms);
         if (s->status != 0 && s->retry_ms != retry_ms) {

@@ -21,7 +21,7 @@ struct sql_outgoing {
     size_t size;
     uint64_t key;      /* 0 = its order does not matter */
     const char *topic; /* of Kafka, until it is found closed; may be NULL */
-    bool is_left_out;  /* its topic is closed, so its row stays as it is */
+    bool is_left_out;  /* its topic is closed, so it needs no hold */
     enum { SQL_UNSENT, SQL_SENT, SQL_KEPT /* the broker does not get it */ } state;
     int status; /* CHASSIS_BUSY: it waits behind another event */
 };
@@ -35,7 +35,8 @@ struct sql_batch {
  * size; 0 = no event is unsent. All earlier waves are answered. */
 size_t sql_batch_choose_wave(struct sql_batch *b, struct sql_outgoing *wave[SQL_BATCH_EVENTS]);
 void sql_batch_drop_unsent(struct sql_batch *b);
-void sql_batch_drop_left_out(struct sql_batch *b);
+/* Leaves the events that the broker has taken. */
+void sql_batch_drop_kept(struct sql_batch *b);
 /* Whether such a refusal may be the fault of another event of the same request. */
 static inline bool sql_batch_is_suspicious(int status)
 {
@@ -49,9 +50,9 @@ int64_t sql_batch_find_last_suspect(const struct sql_batch *b);
  * such event, or NULL. Events that are left out hold no key beyond the batch. */
 const struct sql_outgoing *sql_batch_hold_refused(struct sql_batch *b, struct sql_holds *holds,
                                                   int64_t now_ms);
-/* Writes the statements that postpone the events which stay: each by its age, or all as long as `holds`. */
-void sql_batch_write_postponements(const struct sql_batch *b, const struct sql_holds *holds,
-                                   int64_t now_ms, struct chassis_buf *script);
+/* Writes the statements that postpone the events which stay, each by its age. */
+void sql_batch_write_postponements(const struct sql_batch *b, int64_t now_ms,
+                                   struct chassis_buf *script);
 /* Writes the condition for the numbers that the broker has taken. The batch is not empty. */
 void sql_batch_write_numbers(const struct sql_batch *b, struct chassis_buf *rows);
 /* Adds that the time of storing must match too. A standby that lacks the last events gives their numbers

@@ -29,22 +29,12 @@ static bool has_topic(const struct sql_closed *closed, const char *topic)
     return has_text(closed->topics, closed->n_topics, chassis_view_str(topic));
 }
 
-bool sql_closed_has_type(const struct sql_closed *closed, struct chassis_view type)
+static void list_type(struct sql_closed *closed, struct chassis_view type)
 {
-    return has_text(closed->types, closed->n_types, type);
-}
-
-/* Returns whether the list has the type. */
-static bool list_type(struct sql_closed *closed, struct chassis_view type)
-{
-    if (sql_closed_has_type(closed, type)) {
-        return true;
+    if (closed->n_types < SQL_CLOSED_TYPES_MAX && memchr(type.data, 0, type.len) == NULL &&
+        !has_text(closed->types, closed->n_types, type)) {
+        add_text(&closed->types, &closed->n_types, type);
     }
-    if (closed->n_types == SQL_CLOSED_TYPES_MAX || memchr(type.data, 0, type.len) != NULL) {
-        return false;
-    }
-    add_text(&closed->types, &closed->n_types, type);
-    return true;
 }
 
 void sql_closed_review_batch(struct sql_closed *closed, struct sql_batch *b)
@@ -61,7 +51,8 @@ void sql_closed_review_batch(struct sql_closed *closed, struct sql_batch *b)
             has_topic(closed, s->topic)) {
             s->state = is_unsent ? SQL_KEPT : s->state;
             s->status = is_unsent ? CHASSIS_BUSY : s->status;
-            s->is_left_out = list_type(closed, s->event->type);
+            s->is_left_out = true;
+            list_type(closed, s->event->type);
             s->topic = NULL; /* it is reviewed once, because its event ends with the last wave */
         }
     }

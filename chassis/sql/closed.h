@@ -1,7 +1,6 @@
 /* The topics of Kafka that refuse all events, because they are missing or forbidden. Pure.
  *
- * Their rows stay as they are, and the relay's queries leave out their types. So a long backlog for
- * such a topic costs other events one scan, and an attempt to open it costs one batch.
+ * The relay's queries leave out their types, so a retry does not fetch their rows.
  * Threads: one owner.
  */
 #ifndef CHASSIS_SQL_CLOSED_H
@@ -9,7 +8,7 @@
 
 #include "sql/batch.h"
 
-enum { SQL_CLOSED_TYPES_MAX = 256 }; /* events of further types wait by their keys */
+enum { SQL_CLOSED_TYPES_MAX = 256 }; /* events of further types are read, and kept back */
 
 struct sql_closed { /* zeroed = empty */
     const char **topics, **types;
@@ -22,9 +21,8 @@ static inline bool sql_closes_topic(int status)
     return status == CHASSIS_NOT_FOUND || status == CHASSIS_PERMISSION_DENIED;
 }
 /* Between two waves. Closes the topics that have refused an event so, and keeps back their other
- * events. Marks those whose types the queries leave out from now on. */
+ * events. Marks them as left out. */
 void sql_closed_review_batch(struct sql_closed *closed, struct sql_batch *b);
-bool sql_closed_has_type(const struct sql_closed *closed, struct chassis_view type);
 void sql_closed_clear(struct sql_closed *closed);
 
 #endif

@@ -65,6 +65,22 @@ bool sql_holds_block(const struct sql_holds *holds, uint64_t key, int64_t n)
     return (own != NULL && own->first < n) || (everywhere != NULL && everywhere->first < n);
 }
 
+/* Without a key, the number stands for one. Bit 32 tells it from the hashes. */
+static uint64_t choose_row_key(uint64_t key, int64_t n)
+{
+    return key != 0 ? key : (uint32_t)n;
+}
+
+void sql_holds_add_row(struct sql_holds *holds, uint64_t key, int64_t n)
+{
+    sql_holds_add(holds, choose_row_key(key, n), n);
+}
+
+bool sql_holds_have_row(const struct sql_holds *holds, uint64_t key, int64_t n)
+{
+    return sql_holds_block(holds, choose_row_key(key, n), n + 1);
+}
+
 void sql_holds_clear(struct sql_holds *holds)
 {
     chassis_table_fini(&holds->keys, free);

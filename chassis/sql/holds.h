@@ -1,9 +1,5 @@
 /* The keys whose events wait in the outbox behind a refused one. Pure.
  *
- * The table has no column for the key, so the relay remembers what it has read. All rows that wait have
- * the same `retry_ms`, and so become due together and in their order.
- * Invariants: `n_rows` rows of the table have `retry_ms` = `until_ms` and a number up to `last`, unless
- * another process has changed them. Their keys are all here.
  * Threads: one owner.
  */
 #ifndef CHASSIS_SQL_HOLDS_H
@@ -15,8 +11,7 @@
 
 struct sql_holds { /* zeroed = empty */
     struct chassis_table keys;
-    int64_t until_ms; /* 0 = no row waits */
-    int64_t last, n_rows;
+    int64_t until_ms; /* when all are tried again; 0 = no row waits */
 };
 
 /* Stands for the key by which Kafka orders the event in its topic. 0 = it has none. An event whose
@@ -26,6 +21,9 @@ uint64_t sql_hash_key(const struct chassis_event *event, const char *topic);
 void sql_holds_add(struct sql_holds *holds, uint64_t key, int64_t n);
 /* Whether an event of that key waits before number `n`. */
 bool sql_holds_block(const struct sql_holds *holds, uint64_t key, int64_t n);
+/* The same two for a row that waits itself, also if it has no key. */
+void sql_holds_add_row(struct sql_holds *holds, uint64_t key, int64_t n);
+bool sql_holds_have_row(const struct sql_holds *holds, uint64_t key, int64_t n);
 void sql_holds_clear(struct sql_holds *holds);
 
 #endif

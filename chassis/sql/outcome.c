@@ -1,6 +1,4 @@
 /* What the broker's answers to a batch change in the outbox, and in the relay's holds. */
-#include <sys/param.h>
-
 #include "sql/relay.h"
 
 static void write_deletion(const struct sql_relay *r, struct chassis_buf *script)
@@ -13,32 +11,24 @@ static void write_deletion(const struct sql_relay *r, struct chassis_buf *script
     chassis_buf_fini(&rows);
 }
 
+/* Leaves the events that Kafka has taken. Suspects are not held, but sent again one by one. */
 static void hold_refused(struct sql_relay *r)
 {
-    const struct sql_outgoing *early = sql_batch_hold_refused(&r->batch, &r->holds, sql_now_ms());
+    struct sql_reader *reader = r->backlog.reader;
+    const struct sql_outgoing *early =
+        sql_batch_hold_refused(&r->batch, reader->holds, sql_now_ms());
     if (early != NULL) {
         chassis_log_warn(r->db->log,
                          "Kafka has stored an event before an earlier one of its key, which it "
                          "refused: both are sent again in order, but an inbox skips the repetition",
                          chassis_f_str("database", r->db->name), chassis_f_i64("n", early->n));
     }
-}
-
-/* After the outcome is stored. Suspects are not postponed, but sent again one by one. */
-static void note_held_rows(struct sql_relay *r)
-{
     int64_t suspect = sql_batch_find_last_suspect(&r->batch);
     if (suspect != 0) {
-        r->singly_until = suspect;
-        r->cursor = r->batch.items->n - 1; /* a new pass would try all earlier ones again */
-        return;
+        reader->singly_until = suspect;
+        reader->cursor = r->batch.items->n - 1; /* the floor must stay below them */
     }
-    for (const struct sql_outgoing *s = r->batch.items; s < r->batch.items + r->batch.n; s++) {
-        if (s->status != 0) {
-            r->holds.n_rows++;
-            r->holds.last = MAX(r->holds.last, s->n);
-        }
-    }
+    sql_batch_drop_kept(&r->batch);
 }
 
 /* The commit is not synced, because a lost deletion only repeats events. A connection to SQLite that
@@ -52,10 +42,7 @@ static int write_outcome(const struct sql_relay *r, struct sql_slot *slot, struc
                                     : relaxed ? "PRAGMA synchronous = NORMAL; BEGIN;"
                                               : "BEGIN;");
     write_deletion(r, &script);
-    if (!r->keeps_order || sql_batch_find_last_suspect(&r->batch) == 0) {
-        sql_batch_write_postponements(&r->batch, r->keeps_order ? &r->holds : NULL, sql_now_ms(),
-                                      &script);
-    }
+    sql_batch_write_postponements(&r->batch, sql_now_ms(), &script);
     chassis_buf_append_str(&script, relaxed ? "COMMIT; PRAGMA synchronous = FULL" : "COMMIT");
     int rc = sql_script(slot, (const char *)script.data, wait, NULL, why);
     chassis_buf_fini(&script);
@@ -70,7 +57,6 @@ int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct c
     struct sql_slot *slot = NULL;
     if (r->keeps_order) {
         hold_refused(r);
-        sql_batch_drop_left_out(&r->batch);
     }
     if (r->batch.n == 0) {
         return 0;
@@ -78,8 +64,5 @@ int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct c
     CHASSIS_TRY(sql_take(r->db->writers, wait, &slot, why));
     int rc = write_outcome(r, slot, wait, why);
     sql_give(slot);
-    if (rc == 0 && r->keeps_order) {
-        note_held_rows(r);
-    }
     return rc;
 }

@@ -3,11 +3,6 @@
  * A process that finds the lock taken does nothing, because the holder looks again after unlocking.
  * A batch whose deletion is lost is published again, with the same ids.
  *
- * A backlog is sent in passes. The first batch of a pass begins at the lowest number, and finds the
- * highest. The others continue behind their predecessor, and read a bounded range of numbers. So they
- * cost the same with any backlog, whatever plan the database chooses. A pass never goes beyond that
- * highest number: a later event may depend on one that has committed late, below the cursor.
- *
  * Kafka drops no repeated event, and its readers may have no inbox. So there a key's last event must be
  * its newest: later events of a key wait behind a refused one, and the lock outlasts an outage. */
 #include <inttypes.h>
@@ -20,15 +15,12 @@
 
 enum {
     BATCH_EVENTS = SQL_BATCH_EVENTS,
-    BATCH_BYTES = 4 << 20,
-    SMALL_BYTES = BATCH_BYTES / BATCH_EVENTS, /* a larger event is read by a statement of its own */
-    RANGE_EVENTS = 4 * BATCH_EVENTS,          /* that are expected in the numbers of one read */
-    DISTANCE_MAX = 1 << 20,
     RELOCK_MS = 1000,  /* in a pass, so that the lock's connection is never idle for long */
     HOLD_MS = 5000,    /* of the lock, while Catalyst does not answer */
     FROZEN_MS = 10000, /* after which the server takes the lock from a process that stands still */
     REST_MS = 100,     /* or each commit would read a batch in vain */
     CLOSED_MS = 2500,  /* until the next tick of the keeper, which makes 3 s */
+    LATE_COMMIT_MS = 900, /* between two looks for rows that others have committed late */
     MEASURE_MIN_MS = 900,
     MEASURE_MAX_MS = 30000,
     MEASURE_EVENTS_PER_MS = 20,
@@ -41,6 +33,7 @@ struct sql_relay *sql_relay_new(struct sql_database *db)
     struct sql_relay *r = chassis_base_zalloc(sizeof *r);
     r->db = db;
     sql_refusals_init(&r->refusals);
+    sql_backlog_init(&r->backlog);
     chassis_arena_init(&r->arena, NULL, 0, 0);
     r->broker = db->c->brokers[0].broker;
     const char *url = chassis_runtime_broker_url(db->c, db->c->brokers[0].plugin->kind);
@@ -82,8 +75,7 @@ void sql_relay_free(struct sql_relay *r)
 {
     if (r != NULL) {
         unlock(r);
-        sql_holds_clear(&r->holds);
-        sql_closed_clear(&r->closed);
+        sql_backlog_fini(&r->backlog);
         sql_refusals_fini(&r->refusals);
         chassis_arena_fini(&r->arena);
         chassis_buf_fini(&r->lock_name);
@@ -136,21 +128,6 @@ static void on_answer(int status, const char *text, void *data)
     }
 }
 
-enum column { COLUMN_N, COLUMN_STORED_MS, COLUMN_RETRY_MS, COLUMN_EVENT, COLUMN_LAST };
-
-/* An event also waits if another process has postponed it. Its moment then becomes ours.
- * So does one of a closed type, which no query can leave out. */
-static bool must_wait(struct sql_relay *r, const struct sql_outgoing *sent)
-{
-    int64_t now_ms = sql_now_ms();
-    bool is_postponed = sent->retry_ms > now_ms && sent->retry_ms <= now_ms + SQL_RETRY_MAX_MS;
-    if (is_postponed && r->holds.until_ms == 0) {
-        r->holds.until_ms = sent->retry_ms;
-    }
-    return is_postponed || sql_holds_block(&r->holds, sent->key, sent->n) ||
-           sql_closed_has_type(&r->closed, sent->event->type);
-}
-
 static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chassis_sql_value *row,
                                           struct chassis_view encoded)
 {
@@ -160,9 +137,9 @@ static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chas
     *event = (struct chassis_event){0};
     int rc = broker_decode_bytes(encoded, &r->arena, event, &err);
     *s = (struct sql_outgoing){.relay = r,
-                               .n = row[COLUMN_N].i64,
-                               .stored_ms = row[COLUMN_STORED_MS].i64,
-                               .retry_ms = row[COLUMN_RETRY_MS].i64,
+                               .n = row[SQL_COLUMN_N].i64,
+                               .stored_ms = row[SQL_COLUMN_STORED_MS].i64,
+                               .retry_ms = row[SQL_COLUMN_RETRY_MS].i64,
                                .event = event,
                                .size = encoded.len};
     if (rc == 0 && r->keeps_order) {
@@ -170,10 +147,9 @@ static const struct sql_outgoing *add_row(struct sql_relay *r, const struct chas
                                  &s->topic, NULL);
         s->key = sql_hash_key(event, s->topic);
     }
-    if (r->keeps_order && must_wait(r, s)) {
+    if (sql_holds_have_row(r->backlog.reader->holds, s->key, s->n)) {
         s->state = SQL_KEPT;
         s->status = CHASSIS_BUSY;
-        sql_holds_add(&r->holds, s->key, s->n);
     } else if (rc != 0) {
         s->state = SQL_KEPT;
         note_answer(s, rc, err.text);
@@ -217,88 +193,26 @@ static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, siz
     return wave[0]->state != SQL_UNSENT;
 }
 
-static bool is_in_pass(const struct sql_relay *r)
-{
-    return r->cursor < r->last;
-}
-
 static void end_pass(struct sql_relay *r)
 {
-    r->cursor = r->last = 0;
+    sql_backlog_drop_passes(&r->backlog);
     unlock(r);
-}
-
-/* The last two values of `query` are for closed topics. Without any, `plain` does without them. */
-static struct chassis_sql_query choose_query(const struct sql_relay *r, struct chassis_arena *arena,
-                                             const char *plain, struct chassis_sql_query query)
-{
-    if (r->closed.n_types == 0) {
-        query.text = plain;
-        query.n_values -= 2;
-    } else {
-        sql_bind_lists(&query, r->db->engine->remote, arena);
-    }
-    return query;
-}
-
-/* The query BEGIN END. If a topic is closed, a condition between them has the parameters `a` and `b`.
- * It lets postponed rows through, because the holds must have the keys of all those. */
-#define WITHOUT_CLOSED(r, arena, begin, a, b, end, ...)                                            \
-    choose_query(r, arena, begin end,                                                              \
-                 CHASSIS_SQL(begin " AND (retry_ms > $" #a " OR type NOT IN ($" #b "))" end,       \
-                             __VA_ARGS__, sql_now_ms(),                                            \
-                             CHASSIS_SQL_LIST((r)->closed.types, (r)->closed.n_types)))
-
-static int read_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis_arena *arena,
-                      struct chassis_sql_result *ret_rows, struct chassis_error *why)
-{
-#define COLUMNS "SELECT n, stored_ms, retry_ms, CASE WHEN length(event) <= $3 THEN event END"
-#define DUE                                                                                        \
-    " FROM draft_outbox WHERE service = $1 AND retry_ms <= $2 AND (retry_ms <> $5 OR n > $6)"
-    const char *service = r->db->c->name;
-    /* To keep the order, a postponed row is read once, for its key. */
-    int64_t due_ms = r->keeps_order ? INT64_MAX : sql_now_ms();
-    int64_t known_ms = r->holds.until_ms != 0 ? r->holds.until_ms : -1, known = r->holds.last;
-    if (is_in_pass(r)) {
-        int64_t to = MIN(r->last, r->cursor + r->distance * RANGE_EVENTS);
-        return sql_run(wait,
-                       WITHOUT_CLOSED(r, arena, COLUMNS DUE " AND n > $7 AND n <= $8", 9, 10,
-                                      " ORDER BY n LIMIT $4", service, due_ms, SMALL_BYTES,
-                                      BATCH_EVENTS, known_ms, known, r->cursor, to),
-                       arena, ret_rows, why);
-    }
-    int rc = sql_run(wait,
-                     WITHOUT_CLOSED(r, arena, COLUMNS ", (SELECT max(n) FROM draft_outbox)" DUE, 7,
-                                    8, " ORDER BY n LIMIT $4", service, due_ms, SMALL_BYTES,
-                                    BATCH_EVENTS, known_ms, known),
-                     arena, ret_rows, why);
-    r->last = ret_rows->n_rows == BATCH_EVENTS ? ret_rows->cells[COLUMN_LAST].i64 : 0;
-    return rc;
-}
-
-/* Other services and rollbacks use numbers, too. A fixed range would then give small batches. */
-static int64_t distance_of(const struct chassis_sql_result *rows)
-{
-    if (rows->n_rows < 2) {
-        return 1;
-    }
-    size_t steps = rows->n_rows - 1;
-    int64_t span = rows->cells[steps * rows->n_columns + COLUMN_N].i64 - rows->cells[COLUMN_N].i64;
-    return MIN(span / (int64_t)steps, DISTANCE_MAX);
 }
 
 /* Adds the rows in order, until the batch is full. */
 static int add_rows(struct sql_relay *r, const struct chassis_sql_result *rows,
                     struct sql_wait *wait, struct chassis_error *why)
 {
+    struct sql_reader *reader = r->backlog.reader;
     size_t bytes = 0;
-    for (size_t i = 0; i < rows->n_rows && bytes < BATCH_BYTES; i++) {
+    for (size_t i = 0; i < rows->n_rows; i++) {
         const struct chassis_sql_value *row = &rows->cells[i * rows->n_columns];
-        struct chassis_view encoded = row[COLUMN_EVENT].view;
-        if (row[COLUMN_EVENT].type == CHASSIS_SQL_NULL) {
+        struct chassis_view encoded = row[SQL_COLUMN_EVENT].view;
+        if (row[SQL_COLUMN_EVENT].type == CHASSIS_SQL_NULL) {
             struct chassis_sql_result large = {0};
             int rc = sql_run(
-                wait, CHASSIS_SQL("SELECT event FROM draft_outbox WHERE n = $1", row[COLUMN_N].i64),
+                wait,
+                CHASSIS_SQL("SELECT event FROM draft_outbox WHERE n = $1", row[SQL_COLUMN_N].i64),
                 &r->arena, &large, why);
             if (rc != 0) {
                 return rc;
@@ -310,41 +224,16 @@ static int add_rows(struct sql_relay *r, const struct chassis_sql_result *rows,
         }
         const struct sql_outgoing *added = add_row(r, row, encoded);
         bytes += encoded.len;
-        r->cursor = row[COLUMN_N].i64;
-        if (r->cursor > r->singly_until) {
-            r->singly_until = 0;
-        } else if (added->state == SQL_UNSENT) {
-            break;
+        reader->cursor = row[SQL_COLUMN_N].i64;
+        if (reader->cursor > reader->singly_until) {
+            reader->singly_until = 0;
+        }
+        if (bytes >= SQL_BATCH_BYTES || (reader->singly_until != 0 && added->state == SQL_UNSENT)) {
+            return 0;
         }
     }
+    reader->cursor = reader->reach;
     return 0;
-}
-
-/* Under a new lock. Forgets the holds if they are over, or if another process has changed their rows.
- * A pass is finished first, or a long backlog of waiting rows would keep it from the others. */
-static int review_holds(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
-{
-    const struct sql_holds *holds = &r->holds;
-    int64_t left_ms = holds->until_ms - sql_now_ms();
-    bool holds_on = is_in_pass(r) || (left_ms > 0 && left_ms <= SQL_RETRY_MAX_MS);
-    int rc = 0;
-    if (holds_on && holds->n_rows != 0) {
-        struct chassis_sql_result rows = {0};
-        struct chassis_arena arena;
-        chassis_arena_init(&arena, NULL, 0, 0);
-        rc = sql_run(wait,
-                     CHASSIS_SQL("SELECT count(*) FROM draft_outbox WHERE service = $1 AND "
-                                 "retry_ms = $2 AND n <= $3",
-                                 r->db->c->name, holds->until_ms, holds->last),
-                     &arena, &rows, why);
-        holds_on = rc == 0 && rows.cells[0].i64 == holds->n_rows;
-        chassis_arena_fini(&arena);
-    }
-    if (!holds_on) {
-        sql_holds_clear(&r->holds);
-        r->cursor = r->last = 0;
-    }
-    return rc;
 }
 
 /* Until a batch is settled. Kafka's client cannot take it back, so whatever another process sent
@@ -368,11 +257,12 @@ static void tend_lock(struct sql_relay *r, struct sql_wait *wait)
 static bool send_waves(struct sql_relay *r, struct sql_wait *wait)
 {
     struct sql_outgoing *wave[BATCH_EVENTS];
+    struct sql_reader *reader = r->backlog.reader;
     while (r->unanswered == 0) {
-        if (r->closed.n_topics == 0) {
-            r->opens_ns = chassis_os_monotonic_ns() + CLOSED_MS * CHASSIS_NS_PER_MS;
+        if (reader->closed.n_topics == 0) {
+            reader->opens_ns = chassis_os_monotonic_ns() + CLOSED_MS * CHASSIS_NS_PER_MS;
         }
-        sql_closed_review_batch(&r->closed, &r->batch);
+        sql_closed_review_batch(&reader->closed, &r->batch);
         size_t n = sql_batch_choose_wave(&r->batch, wave);
         if (n == 0) {
             chassis_arena_fini(&r->arena);
@@ -385,7 +275,7 @@ static bool send_waves(struct sql_relay *r, struct sql_wait *wait)
             if (r->lock != NULL && r->keeps_order) {
                 r->rests_until_ns = chassis_os_monotonic_ns() + REST_MS * CHASSIS_NS_PER_MS;
             }
-            r->cursor = r->last = 0;
+            sql_backlog_drop_passes(&r->backlog);
         }
         if (r->batch.n == 0) {
             unlock(r);
@@ -394,33 +284,54 @@ static bool send_waves(struct sql_relay *r, struct sql_wait *wait)
     return false;
 }
 
+/* A pass over waiting events outlasts another holder, or two processes might never complete one. */
+static int take_lock(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
+{
+    int rc = sql_lock((const char *)r->lock_name.data, FROZEN_MS, wait, &r->lock, why);
+    if (rc == 0) {
+        r->locked_ns = chassis_os_monotonic_ns();
+        sql_backlog_review(&r->backlog, wait);
+    } else if (!sql_backlog_has_events(&r->backlog)) {
+        end_pass(r);
+    }
+    return rc;
+}
+
+/* The first waiting event ends the lock too, because the next one finds the settled number. */
+static void end_batch(struct sql_relay *r)
+{
+    struct sql_backlog *b = &r->backlog;
+    if (sql_backlog_end_batch(b)) {
+        r->wanted = true; /* the retry may have taken the turn of a commit */
+    }
+    bool is_old = chassis_os_monotonic_ns() - r->locked_ns > RELOCK_MS * CHASSIS_NS_PER_MS;
+    if (!sql_backlog_is_busy(b) || is_old || (sql_backlog_has_events(b) && !b->settled.was_asked)) {
+        unlock(r);
+    }
+}
+
 /* `ret_idle`: nothing was found that is due. */
 static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle,
                       struct chassis_error *why)
 {
+    struct sql_backlog *b = &r->backlog;
     struct chassis_sql_result rows = {0};
-    if (r->lock == NULL) {
-        int rc = sql_lock((const char *)r->lock_name.data, FROZEN_MS, wait, &r->lock, why);
-        if (rc != 0) {
-            end_pass(r);
-            return rc == CHASSIS_BUSY ? 0 : rc;
-        }
-        r->locked_ns = chassis_os_monotonic_ns();
-        CHASSIS_TRY(r->keeps_order ? review_holds(r, wait, why) : 0);
+    int rc = r->lock == NULL ? take_lock(r, wait, why) : 0;
+    if (rc != 0) {
+        return rc == CHASSIS_BUSY ? 0 : rc;
     }
-    int rc = read_batch(r, wait, &r->arena, &rows, why);
-    if (rc == 0 && rows.n_rows == 0 && r->closed.n_types != 0 && is_in_pass(r)) {
-        r->distance = DISTANCE_MAX; /* beyond the rows of the closed topics */
-        rc = read_batch(r, wait, &r->arena, &rows, why);
-    }
+    sql_backlog_choose_reader(b);
+    uint64_t began_ns = chassis_os_monotonic_ns();
+    rc = sql_reader_read_rows(b->reader, wait, r->keeps_order ? INT64_MAX : sql_now_ms(), &r->arena,
+                              &rows, why);
     if (rc == 0) {
-        r->distance = distance_of(&rows);
         rc = add_rows(r, &rows, wait, why);
     }
     r->sent_ns = chassis_os_monotonic_ns();
+    b->read_ns += b->reader == &b->retry ? r->sent_ns - began_ns : 0;
     (void)send_waves(r, wait);
-    if (r->batch.n == 0) {
-        end_pass(r);
+    if (rc == 0 && r->batch.n == 0) {
+        end_batch(r);
     }
     *ret_idle = rc == 0 && rows.n_rows == 0;
     return rc;
@@ -439,15 +350,13 @@ static int settle_batch(struct sql_relay *r, struct sql_wait *wait, struct chass
         tend_lock(r, wait);
         if (r->lock == NULL) {
             r->batch.n = 0;
-            sql_holds_clear(&r->holds);
             return 0;
         }
     }
     int rc = sql_relay_store_outcome(r, wait, why);
-    r->batch.n = rc == 0 ? 0 : r->batch.n;
-    bool is_old = chassis_os_monotonic_ns() - r->locked_ns > RELOCK_MS * CHASSIS_NS_PER_MS;
-    if (!must_keep_lock(r) && (!is_in_pass(r) || is_old)) {
-        unlock(r);
+    if (rc == 0) {
+        r->batch.n = 0;
+        end_batch(r);
     }
     return rc;
 }
@@ -460,22 +369,39 @@ static bool measure_is_due(const struct sql_relay *r)
            (uint64_t)MIN(MAX(ms, MEASURE_MIN_MS), MEASURE_MAX_MS) * CHASSIS_NS_PER_MS;
 }
 
+/* The rows above the floor may all wait, so those that were seen are looked at rarely. */
+static int find_due_row(struct sql_relay *r, struct sql_wait *wait, struct chassis_arena *arena,
+                        bool *ret_found, struct chassis_error *why)
+{
+    const struct sql_reader *reader = &r->backlog.serving;
+    if (sql_backlog_has_events(&r->backlog)) {
+        bool is_recent =
+            chassis_os_monotonic_ns() - r->sent_ns < LATE_COMMIT_MS * CHASSIS_NS_PER_MS;
+        return sql_reader_find_row(reader, wait, is_recent ? reader->seen : reader->floor,
+                                   ret_found, why);
+    }
+    struct chassis_sql_result rows = {0};
+    int rc = sql_run(
+        wait,
+        CHASSIS_SQL("SELECT 1 FROM draft_outbox WHERE service = $1 AND retry_ms <= $2 LIMIT 1",
+                    r->db->c->name, r->keeps_order ? INT64_MAX : sql_now_ms()),
+        arena, &rows, why);
+    *ret_found = rows.n_rows != 0;
+    return rc;
+}
+
 static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
 {
     struct chassis_sql_result rows = {0};
     struct chassis_arena arena;
     int64_t now_ms = sql_now_ms();
     const char *service = r->db->c->name;
+    bool due = false;
     chassis_arena_init(&arena, NULL, 0, 0);
-    int rc =
-        sql_run(wait,
-                WITHOUT_CLOSED(r, &arena,
-                               "SELECT 1 FROM draft_outbox WHERE service = $1 AND retry_ms <= $2",
-                               3, 4, " LIMIT 1", service, now_ms),
-                &arena, &rows, why);
-    bool due = rows.n_rows != 0;
-    if (rc == 0 && (measure_is_due(r) ||
-                    (!due && (r->db->in_memory || chassis_gauge_value(r->events) != 0)))) {
+    int rc = find_due_row(r, wait, &arena, &due, why);
+    bool may_be_empty = !due && !sql_backlog_has_events(&r->backlog) &&
+                        (r->db->in_memory || chassis_gauge_value(r->events) != 0);
+    if (rc == 0 && (measure_is_due(r) || may_be_empty)) {
         rc = sql_run(wait,
                      CHASSIS_SQL("SELECT count(*), coalesce(min(stored_ms), $2) FROM draft_outbox"
                                  " WHERE service = $1",
@@ -484,6 +410,7 @@ static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error
         if (rc == 0) {
             r->measured_ns = chassis_os_monotonic_ns();
             chassis_gauge_set(r->events, rows.cells[0].i64);
+            sql_backlog_note_oldest(&r->backlog, rows.cells[1].i64);
             if (rows.cells[0].i64 == 0) {
                 sql_refusals_forget_last(&r->refusals);
             }
@@ -510,17 +437,19 @@ static int step(struct sql_relay *r, enum sql_relay_state *ret_state, struct cha
     if (rc == 0 && r->lock == NULL) {
         rc = sql_sent_maintain(&r->kept, &wait, why);
     }
-    if (is_in_pass(r)) {
+    if (r->batch.n == 0) {
+        sql_backlog_tend(&r->backlog);
+    }
+    if (sql_backlog_is_busy(&r->backlog)) {
         r->wanted = true;
-    } else if (r->lock == NULL && r->batch.n == 0 && chassis_os_monotonic_ns() >= r->opens_ns) {
-        sql_closed_clear(&r->closed); /* between passes, so that their rows are read in order */
     }
     if (rc == 0 && (!r->wanted || r->broker == NULL || measure_is_due(r))) {
         rc = look(r, &wait, why);
     }
     bool rests = r->lock == NULL && chassis_os_monotonic_ns() < r->rests_until_ns;
     if (rc != 0 || r->broker == NULL || rests || !atomic_exchange(&r->wanted, false)) {
-        bool empty = rc == 0 && !r->wanted && chassis_gauge_value(r->events) == 0;
+        bool empty = rc == 0 && !r->wanted && chassis_gauge_value(r->events) == 0 &&
+                     !sql_backlog_has_events(&r->backlog);
         *ret_state = empty ? SQL_RELAY_EMPTY : SQL_RELAY_WAITING;
         return rc;
     }

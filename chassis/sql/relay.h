@@ -6,7 +6,7 @@
 #define CHASSIS_SQL_RELAY_H
 
 #include "broker/kafka/settings.h"
-#include "sql/closed.h"
+#include "sql/backlog.h"
 #include "sql/internal.h"
 #include "sql/refusals.h"
 #include "sql/sent.h"
@@ -19,16 +19,11 @@ struct sql_relay {
     bool has_sent;         /* under that lock */
     uint64_t locked_ns, sent_ns, measured_ns;
     uint64_t rests_until_ns; /* after Kafka's client has taken no event */
-    int64_t cursor, last;    /* the pass has sent up to `cursor`, and is over at `last` */
-    int64_t distance;        /* between the numbers of the last read, on average */
     struct sql_batch batch;
     struct chassis_arena arena; /* has the events of the batch */
     bool keeps_order;           /* of each key */
     struct kafka_settings kafka;
-    struct sql_holds holds;
-    struct sql_closed closed;
-    uint64_t opens_ns;    /* when the closed topics are tried again */
-    int64_t singly_until; /* the events up to this number are sent one by one */
+    struct sql_backlog backlog;
     struct sql_sent kept;
     atomic_size_t unanswered;
     atomic_bool has_logged_suspect; /* of this wave */
@@ -40,7 +35,7 @@ struct sql_relay {
     struct chassis_counter *published, *refused;
 };
 
-/* Deletes the events of the answered batch that the broker has taken, and postpones the others. */
+/* Deletes the events of the answered batch that the broker has taken, and postpones or holds the others. */
 int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why);
 
 #endif

@@ -37,7 +37,7 @@ TESTS_OF = {
     r"chassis/(proto|codegen|record)/": r"^chassis/(cxx|resources|short_forms|third_party)"
                                         r"|api_judges|contract_peers",
     r"chassis/(sql/|cache/|runtime/(caches|databases))":
-        r"^sql/|compat/page_tokens|realworld|^chassis/resources|kafka_outbox",
+        r"^sql/|compat/page_tokens|realworld|^chassis/resources|kafka_outbox|kafka_backlog",
     r"chassis/(access/|auth/|verifier/|runtime/(access|trust))": r"^access/|draco_identity|compat/trust",
     r"chassis/(broker/|runtime/(brokers|consumers|kafka|plugins|urls))":
         r"^kafka/|catalyst_(consumers|engine_faults)|sql_outbox|example_shop",

@@ -108,7 +108,7 @@ def store_backlog(db, n_rows, n_types):
 
 
 def send_backlog_late(running, n_rows, n_types):
-    """Returns how many events were refused, and how many rows postponed, while their topic was missing."""
+    """Few events are tried while their topic is missing."""
     broker, path = running.add(kafka_broker.Broker()), f"{running.directory('db')}/main.db"
     orders = broker.topics["orders"] = kafka_broker.Topic({})
     flags = (f"kafka://{broker.url}", f"--databases.main.url=sqlite:{path}",
@@ -123,27 +123,24 @@ def send_backlog_late(running, n_rows, n_types):
         wait_for("the event behind the backlog", lambda: orders.high, PATIENCE)
         shop.reports("database_main", "the topic 'late' does not exist")
         check(shop.output().count("the broker refuses an event") <= 3, "the log says so once a minute")
-        postponed, = db.execute("SELECT count(*) FROM draft_outbox WHERE retry_ms").fetchone()
-    refused = shop.metric('chassis_sql_outbox_refused_total{name="main"}')
+        check(not db.execute("SELECT n FROM draft_outbox WHERE retry_ms").fetchall(), "no row is changed")
+    check(shop.metric('chassis_sql_outbox_refused_total{name="main"}') < 100, "few events were tried")
     late = broker.topics["late"] = kafka_broker.Topic({})
     wait_for("the backlog", lambda: late.high >= n_rows, PATIENCE)
     stored = [int(n) for batch in late.batches for n in re.findall(rb"<(\d{5})>", batch[3])]
     check(sorted(stored, key=lambda n: n % 997) == sorted(range(n_rows), key=lambda n: n % 997),
           "each event comes once, and each key in order")
-    return refused, postponed
 
 
 def a_backlog_for_a_missing_topic_is_left_alone(running):
-    refused, postponed = send_backlog_late(running, 10000, 3)
-    check(refused < 100 and postponed == 0, f"{refused} events were tried, and {postponed} rows changed")
+    send_backlog_late(running, 10000, 3)
 
 
-def the_types_that_no_query_leaves_out_wait_by_their_keys(running):
-    check(send_backlog_late(running, 3000, 300)[1] != 0, "beyond 256 types, rows are postponed")
+def the_types_that_no_query_leaves_out_wait_too(running):
+    send_backlog_late(running, 3000, 300)
 
 
 def a_forbidden_topic_hides_no_held_key(running):
-    """The deletions leave as many postponed rows as the relay would know without the hidden ones."""
     broker, path = running.add(kafka_broker.Broker()), f"{running.directory('db')}/main.db"
     a, other = broker.topics["a"], broker.topics["other"] = kafka_broker.Topic({}), kafka_broker.Topic({})
     flags = f"--databases.main.url=sqlite:{path}", f"{KEY}topics=a=a,*=other"
@@ -154,7 +151,7 @@ def a_forbidden_topic_hides_no_held_key(running):
     with contextlib.closing(sqlite3.connect(path, timeout=30, isolation_level=None)) as db:
         db.execute("UPDATE draft_outbox SET stored_ms = stored_ms - 15000")  # so long they are held
         shop = start(running, "shop", f"kafka://{broker.url}", *flags, sql=1)
-        wait_for("four held rows", lambda: db.execute("SELECT min(retry_ms) FROM draft_outbox").fetchone()[0])
+        wait_for("the refusals", lambda: shop.metric('chassis_sql_outbox_refused_total{name="main"}') >= 3)
         a.is_forbidden = True
         shop.publish("a", subject="9", outbox=1)
         wait_for("the refusal", lambda: "PERMISSION_DENIED" in shop.output(), PATIENCE)
@@ -233,5 +230,5 @@ main(a_lost_lock_is_logged_also_after_the_answer, a_refused_request_is_logged_on
      only_the_holder_of_the_lock_deletes_events, the_check_tells_a_refusal_from_an_outage,
      an_event_that_kafka_can_never_take_fails_its_transaction, a_missing_topic_holds_up_no_other,
      a_type_without_a_rule_holds_its_key_in_all_topics, a_broker_that_is_too_slow_for_the_checks_gets_events,
-     a_backlog_for_a_missing_topic_is_left_alone, the_types_that_no_query_leaves_out_wait_by_their_keys,
+     a_backlog_for_a_missing_topic_is_left_alone, the_types_that_no_query_leaves_out_wait_too,
      a_forbidden_topic_hides_no_held_key)
