@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "catalyst/engines/kafka_client.h"
+#include "catalyst/engines/kafka_claims.h"
 #include "catalyst/engines/kafka_topic.h"
 
 enum { CLOSE_MS = 5000 };
@@ -26,6 +26,7 @@ struct cat_backend {
     const struct cat_engine_plugin_options *options;
     struct kafka_certificate certificate;
     struct kafka_connection *reading, *writing;
+    struct cat_kafka_claims *claims;
     rd_kafka_t *consumer; /* of `reading`: the manager's and the checker's */
     rd_kafka_t *producer; /* of `writing`: the storer's; NULL = to be made */
     pthread_t answers;    /* takes the producer's delivery reports */
@@ -130,6 +131,9 @@ static void producer_stop(struct cat_backend *backend)
 static void backend_disconnect(struct cat_backend *backend)
 {
     producer_stop(backend);
+    if (backend->claims != NULL) {
+        cat_kafka_claims_close(backend->claims);
+    }
     if (backend->reading != NULL) {
         close_connection(backend, backend->reading);
     }
@@ -144,8 +148,6 @@ static int backend_connect(const struct cat_engine_plugin_options *options,
     static const char *const properties[] = {
         "enable.auto.commit", "false",
         "auto.offset.reset", "error",
-        "group.id", KAFKA_OWNERS, /* it never joins, and commits only claims */
-        "session.timeout.ms", "3000", /* for so long a claim waits for a coordinator */
         "fetch.wait.max.ms", "20",
         "queued.max.messages.kbytes", AHEAD_KIB,
         "queued.min.messages", AHEAD_MESSAGES,
@@ -162,6 +164,9 @@ static int backend_connect(const struct cat_engine_plugin_options *options,
         backend->consumer = kafka_connection_get_client(backend->reading);
         rc = producer_start(backend, err);
     }
+    if (rc == 0) {
+        rc = cat_kafka_claims_open(options, backend->certificate, &backend->claims, err);
+    }
     if (rc != 0) {
         backend_disconnect(backend);
         return rc;
@@ -175,6 +180,7 @@ static void tend(struct cat_backend *backend)
 {
     rd_kafka_poll(backend->consumer, 0);
     kafka_connection_tend(backend->reading);
+    cat_kafka_claims_tend(backend->claims);
 }
 
 /* ---- streams ---- */
@@ -330,18 +336,13 @@ static int backend_ping(struct cat_backend_stream *stream, struct chassis_error 
 static int backend_get_claim(struct cat_backend_stream *stream,
                              char ret_claim[CAT_REMOTE_CLAIM_MAX], struct chassis_error *err)
 {
-    rd_kafka_resp_err_t error =
-        cat_kafka_topic_get_claim(stream->backend->consumer, stream->name, ret_claim);
-    return error == 0 ? 0 : failed(stream, error, err, "ask group '" KAFKA_OWNERS "' for topic");
+    return cat_kafka_claims_get(stream->backend->claims, stream->name, ret_claim, err);
 }
 
 static int backend_set_claim(struct cat_backend_stream *stream, const char *claim,
                              struct chassis_error *err)
 {
-    rd_kafka_resp_err_t error =
-        cat_kafka_topic_set_claim(stream->backend->consumer, stream->name, claim);
-    return error == 0 ? 0
-                      : failed(stream, error, err, "commit in group '" KAFKA_OWNERS "' for topic");
+    return cat_kafka_claims_set(stream->backend->claims, stream->name, claim, err);
 }
 
 /* ---- storing ---- */

@@ -34,13 +34,9 @@ int cat_kafka_failed(struct kafka_connection *connection, rd_kafka_resp_err_t er
                      error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
     char failure[KAFKA_TEXT_SIZE] = "";
     bool has_failure = unreached && kafka_connection_get_failure(connection, failure);
-    /* The library looks for a new address only if another broker becomes the coordinator. */
-    const char *advice = strstr(failure, "GroupCoordinator") != NULL
-                             ? "; restart Catalyst if that broker has a new address"
-                             : "";
-    return chassis_error_set(err, cat_kafka_status(error), "%s '%s': %s%s%s%s", what, name,
+    return chassis_error_set(err, cat_kafka_status(error), "%s '%s': %s%s%s", what, name,
                              rd_kafka_err2str(error), has_failure ? "; the last failure: " : "",
-                             failure, advice);
+                             failure);
 }
 
 /* On the library's threads. The logger is that of a module, so it outlives them. */

@@ -1,4 +1,4 @@
-/* Kafka's topics: their names, their settings, their claims, making and removing them.
+/* Kafka's topics: their names, their settings, making and removing them.
  * Threads: any. Everything here blocks, at most KAFKA_ANSWER_MS for each request.
  */
 #ifndef CAT_ENGINES_KAFKA_TOPIC_H
@@ -9,8 +9,7 @@
 #include "catalyst/engines/remote.h"
 
 enum { KAFKA_ANSWER_MS = 10000, KAFKA_PARTITION = 0 };
-#define KAFKA_MESSAGE_BYTES_MAX "2000000"      /* room for the largest event */
-#define KAFKA_OWNERS            "draft-owners" /* the consumer group that keeps the claims */
+#define KAFKA_MESSAGE_BYTES_MAX "2000000" /* room for the largest event */
 
 /* Finds or makes the topic of a stream, and switches Kafka's own retention off for it. */
 rd_kafka_resp_err_t cat_kafka_topic_open(rd_kafka_t *rk, const char *stream,
@@ -23,9 +22,5 @@ rd_kafka_resp_err_t cat_kafka_topic_offset(rd_kafka_t *rk, const char *topic, in
 /* Removes the messages before `offset`. */
 rd_kafka_resp_err_t cat_kafka_topic_trim(rd_kafka_t *rk, const char *topic, int64_t offset);
 rd_kafka_resp_err_t cat_kafka_topic_delete(rd_kafka_t *rk, const char *topic);
-/* A claim is the metadata of the topic's offset in KAFKA_OWNERS. Kafka removes it with the topic. */
-rd_kafka_resp_err_t cat_kafka_topic_get_claim(rd_kafka_t *rk, const char *topic,
-                                              char ret_claim[CAT_REMOTE_CLAIM_MAX]);
-rd_kafka_resp_err_t cat_kafka_topic_set_claim(rd_kafka_t *rk, const char *topic, const char *claim);
 
 #endif

@@ -281,16 +281,15 @@ def a_corrected_address_of_kafka_is_used(running):
     check(far.numbers() == [1, 2], "events are stored and read without a restart")
 
 
-def an_old_address_of_the_coordinator_asks_for_a_restart(running):
+def a_corrected_address_of_the_coordinator_is_used(running):
     broker = running.add(kafka.Broker())
     broker.of_groups = coordinator = running.add(kafka.Broker(beside=broker))
     right = coordinator.server_address[1]
     coordinator.advertise(int(processes.held_address().rpartition(":")[2]))
     far = started(running, "kafka", broker.url)
     far.store([1])
+    wait_for("the failure", lambda: "a stream is not claimed" in far.catalyst.output(), 120)
     coordinator.advertise(right)
-    wait_for("the advice", lambda: "restart Catalyst if that broker" in far.catalyst.output(), 120)
-    far.restart()
     wait_for("the claim", lambda: broker.topics["draft-far"].commits, 120)
     check(far.numbers() == [1], "the stream is whole")
 
@@ -403,4 +402,4 @@ if __name__ == "__main__":
          deleted_and_delayed_events_are_passed_over, groups_miss_nothing_after_a_server_lost_events,
          a_silent_server_does_not_hold_up_the_end, readers_of_many_streams_do_not_hold_up_the_end,
          streams_that_cannot_be_opened_do_not_hold_up_the_end, a_corrected_address_of_kafka_is_used,
-         an_old_address_of_the_coordinator_asks_for_a_restart)
+         a_corrected_address_of_the_coordinator_is_used)
