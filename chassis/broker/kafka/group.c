@@ -503,13 +503,13 @@ void kafka_group_explain(struct kafka_group *g, struct chassis_buf *why)
     if (kafka_monitor_explain_cluster(g->monitor, why)) {
         return;
     }
-    bool lacks_topic = kafka_monitor_explain_topic(g->monitor, g->topic, why);
+    kafka_monitor_explain_topic(g->monitor, g->topic, why);
     kafka_monitor_explain_silence(g->monitor, g->topic, why);
     if (makes_dead_letters(g)) {
         kafka_monitor_explain_topic(g->monitor, g->context->settings.dead_letters, why);
     }
     pthread_mutex_lock(&g->mutex);
-    if (g->problems.len != 0 && !lacks_topic) {
+    if (g->problems.len != 0) {
         kafka_add_problem(why, "%s", (const char *)g->problems.data);
     }
     explain_unburied(g, why);

@@ -334,7 +334,8 @@ static int consume_events(struct member *m, struct chassis_error *err)
         if (rd_kafka_fatal_error(m->client->rk, fatal, sizeof fatal) != 0) {
             return chassis_error_set(err, CHASSIS_UNAVAILABLE, "%s", fatal);
         }
-        if (kafka_member_has_old_address(m)) {
+        if (kafka_member_has_old_address(m, kafka_monitor_count_moves(g->monitor),
+                                         chassis_os_monotonic_ns())) {
             kafka_log(g->context->host, INFO, "a broker has a new address: the member joins again",
                       chassis_f_str("topic", g->topic), chassis_f_str("group", g->name));
             return chassis_error_set(err, CHASSIS_UNAVAILABLE,
@@ -376,10 +377,12 @@ static int open_client(struct member *m, struct chassis_error *err)
         "heartbeat.interval.ms", "1000", /* members learn of a rebalance by it */
         "queued.min.messages", "10000", /* of each partition, as the next */
         "queued.max.messages.kbytes", "4096",
+        "statistics.interval.ms", g->name != NULL ? "2000" : NULL, /* they name the coordinator */
         NULL};
     /* clang-format on */
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     rd_kafka_conf_set_rebalance_cb(conf, on_rebalance);
+    rd_kafka_conf_set_stats_cb(conf, kafka_member_note_statistics);
     int rc = kafka_client_open(g->context, RD_KAFKA_CONSUMER, conf, properties, m, &m->client, err);
     chassis_buf_fini(&id);
     return rc;

@@ -208,6 +208,22 @@ def troubles_of_kafka(running):
     check("hunter" not in rest.node.output(), "no password is logged")
 
 
+def a_corrected_address_of_kafka_is_used(running):
+    broker = running.add(kafka_broker.Broker())
+    right, wrong = broker.server_address[1], processes.held_address()
+    broker.of_groups = None  # or the coordinator's old address would lead the reader back
+    append(broker, "a", 1)
+    rest = drasi.single(running, ["--drasi.sources.timeout=2s"])
+    rest.source("shop", "Debezium", brokers=[broker.url], topics=["orders"])
+    rest.query("q", ORDERS, ["shop"])
+    shows(rest, "the first row", a=1)
+    broker.advertise(int(wrong.rpartition(":")[2]))
+    says(rest, "sources", "shop", wrong)
+    append(broker, "b", 2)
+    broker.advertise(right)
+    shows(rest, "it goes back to the source's address", a=1, b=2)
+
+
 def the_client_certificate_is_bound_as_a_secret(running):
     authority, context = Authority(running.directory("tls")), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*authority.issue("kafka", "IP:127.0.0.1", "DNS:localhost", "DNS:127.0.0.1"))
@@ -353,7 +369,8 @@ def ten_times_the_events(running):
     drasi.grows_linearly(rest, "shop", "MATCH (o:orders) RETURN count(o) AS n", write, "events")
 
 
-main(envelopes_on_a_stream, troubles_of_kafka, the_client_certificate_is_bound_as_a_secret,
+main(envelopes_on_a_stream, troubles_of_kafka, a_corrected_address_of_kafka_is_used,
+     the_client_certificate_is_bound_as_a_secret,
      compaction_during_a_stop, timers_wait_behind_an_open_transaction, a_clock_that_is_behind_is_reported,
      unreadable_events_name_their_setting, a_label_without_rows_warns,
      *[ten_times_the_events] * ALL)

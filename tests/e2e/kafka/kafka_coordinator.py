@@ -1,5 +1,8 @@
 #!/usr/bin/python3
 """A subscriber whose coordinator fails, or whose brokers advertise a wrong address."""
+import contextlib
+import socket
+
 import lib  # noqa: F401
 import kafka_broker
 from couriers import KEY, PATIENCE, Courier
@@ -155,6 +158,7 @@ def a_silent_coordinator_is_named_before_the_assignment(running):
         lambda: coordinator.changed.wait_for(lambda: not is_silent, PATIENCE)
     shop.start(PATIENCE).reports("subscriptions", "gets no events")
     check("ask its coordinator" in shop.problems()["subscriptions"], "the check has not waited for its limit")
+    shop.reports("subscriptions", f"is at {coordinator.url}")
     with coordinator.changed:
         is_silent.clear()
         coordinator.changed.notify_all()
@@ -174,6 +178,65 @@ def a_long_rebalance_is_no_problem(running):
     check(problems[:2] == [None, None], f"a coordinator that answers others is well: {problems}")
 
 
+def a_mute_coordinator_is_named_also_without_the_topic(running):
+    shop, coordinator = prepare(running)
+    del coordinator.topics["orders"]
+    with socket.create_server(("127.0.0.1", 0)) as mute:
+        port = mute.getsockname()[1]
+        coordinator.advertise(port)
+        shop.start(PATIENCE).reports("subscriptions", "does not exist", f"not answer at 127.0.0.1:{port}")
+        coordinator.topics["orders"] = kafka_broker.Topic({})
+        shop.reports("subscriptions", "gets no events", f"127.0.0.1:{port}")
+
+
+def an_address_that_drops_packets_is_named(running):
+    """The kernel drops what a listener's queue has no room for."""
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as full, contextlib.ExitStack() as stack:
+        for _ in range(3):
+            waiting = stack.enter_context(socket.socket())
+            waiting.setblocking(False)
+            waiting.connect_ex(full.getsockname())
+        address = "127.0.0.1:%d" % full.getsockname()[1]
+        shop = Courier("shop", f"kafka://{address}", f"{KEY}topics=*=orders",
+                       f"{KEY}properties=socket.connection.setup.timeout.ms=1000", types="*", group="billing")
+        running.add(shop).start(PATIENCE).reports("subscriptions", address, "Connection setup timed out")
+
+
+def a_lost_membership_fails_the_check_until_it_is_back(running):
+    shop, coordinator = prepare(running)
+    check_delivery(shop.start(PATIENCE))
+    is_out = [True]
+
+    def rejoin():
+        coordinator.__dict__.pop("heartbeat", None)
+        coordinator.changed.wait_for(lambda: not is_out, PATIENCE)
+    coordinator.after_join = rejoin
+    coordinator.heartbeat = lambda _: kafka_broker.pack("h", kafka_broker.UNKNOWN_MEMBER)
+    shop.reports("subscriptions", "has lost its coordinator or its membership")
+    with coordinator.changed:
+        is_out.clear()
+        coordinator.changed.notify_all()
+    shop.wait_healthy()
+
+
+def count_requests(broker, name):
+    requests, answer = [], getattr(broker, name)
+    setattr(broker, name, lambda request: requests.append(request) or answer(request))
+    return requests
+
+
+def forbidden_dead_letters_do_not_hurry_the_monitor(running):
+    """A member sends a heartbeat each second. The monitor asks every 3 s, or twice a second in a hurry."""
+    shop, coordinator = prepare(running)
+    coordinator.topics["dead-letters"].is_hidden = True
+    shop.start(PATIENCE)
+    wait_for("its partition", lambda: shop.gauge("partitions") == 1, PATIENCE)
+    rounds = count_requests(coordinator.cluster[0], "offsets")
+    heartbeats = count_requests(coordinator, "heartbeat")
+    wait_for("heartbeats", lambda: len(heartbeats) >= 7, PATIENCE)
+    check(len(rounds) < len(heartbeats), f"{len(rounds)} rounds")
+
+
 def it_stops_while_it_waits_for_the_answer(running):
     shop, coordinator = prepare(running)
     coordinator.after_join = lambda: setattr(coordinator, "hangs_up", True)
@@ -186,4 +249,6 @@ main(a_client_without_an_answer_is_replaced, a_late_answer_costs_no_rebalance,
      a_client_goes_back_to_the_url_when_no_broker_answers, a_leader_that_only_the_cluster_reaches_is_named,
      a_silent_coordinator_is_named_before_the_assignment, a_long_rebalance_is_no_problem,
      a_silent_leader_is_forgotten_with_its_partition, an_outage_ends_when_the_leader_answers,
+     a_mute_coordinator_is_named_also_without_the_topic, an_address_that_drops_packets_is_named,
+     a_lost_membership_fails_the_check_until_it_is_back, forbidden_dead_letters_do_not_hurry_the_monitor,
      it_stops_while_it_waits_for_the_answer)

@@ -9,7 +9,7 @@ import threading
 
 UNKNOWN_TOPIC, LEADER_NOT_AVAILABLE, INVALID_TOPIC, TOO_LARGE = 3, 5, 17, 10
 OUT_OF_RANGE, OUT_OF_ORDER, DUPLICATE, UNKNOWN_ERROR, BAD_LOGIN = 1, 45, 46, -1, 58
-TOO_MANY_REPLICAS, NO_COORDINATOR, NOT_COORDINATOR, FORBIDDEN = 38, 15, 16, 29
+TOO_MANY_REPLICAS, NO_COORDINATOR, NOT_COORDINATOR, FORBIDDEN, UNKNOWN_MEMBER = 38, 15, 16, 29, 25
 DEFAULTS = {"retention.ms": "604800000", "retention.bytes": "-1", "cleanup.policy": "delete",
             "max.message.bytes": "1048588", "min.insync.replicas": "1"}
 # API key: (method, the newest version, which is the one that is understood)
@@ -69,6 +69,7 @@ class Topic:
         self.commits = {}  # the metadata of each group's offset
         self.replicas, self.fetched = -1, 0  # as asked for; bytes given to readers
         self.is_forbidden = False  # to writers
+        self.is_hidden = False  # its metadata are forbidden too
         self.leader = 1  # in the metadata; -1 = none
         self.others = []  # a Topic for each further partition; these can only be read
 
@@ -195,6 +196,7 @@ class Broker(socketserver.ThreadingTCPServer):
             error = UNKNOWN_TOPIC if not topic else LEADER_NOT_AVAILABLE if topic.electing else 0
             if error == LEADER_NOT_AVAILABLE:
                 topic.electing -= 1
+            error = FORBIDDEN if topic and topic.is_hidden else error
             holders = [pack("i", 1 + n) for n in range(max(topic.replicas, 1) if topic else 0)]
             partitions = [] if error else [pack("hiiAA", 0, n, topic.partition(n).leader, holders, here)
                                            for n in range(1 + len(topic.others))]
