@@ -9,6 +9,7 @@
 #include "os/os.h"
 
 enum { BATCH = 64, REREAD_MS = 3000, SEEK_MS = 1000 };
+enum { STARVED_MS = 15000 }; /* Kafka replaces a dead leader after 9 s */
 enum {
     WAKE_RECORDS = 1000,
     WAKE_BYTES = 1 << 19,
@@ -99,6 +100,20 @@ static void rewind_source(struct kafka_fetcher *f, struct kafka_source *source, 
     pthread_mutex_unlock(&g->mutex);
 }
 
+/* The monitor has connections of its own, so it may reach a leader that the member does not. */
+static void note_starving(const struct kafka_fetcher *f, struct kafka_source *source,
+                          uint64_t now_ns)
+{
+    const struct kafka_group *g = f->group;
+    int64_t next = get_next(f, source);
+    if (source->has_more || next != source->awaited || source->fed_ns == 0 ||
+        next >= kafka_monitor_get_end(g->monitor, g->topic, source->partition)) {
+        source->fed_ns = now_ns;
+    }
+    source->is_starved = now_ns > source->fed_ns + STARVED_MS * CHASSIS_NS_PER_MS;
+    source->awaited = next;
+}
+
 void kafka_fetcher_check(struct kafka_fetcher *f, uint64_t now_ns)
 {
     for (size_t i = 0; i < f->n_sources; i++) {
@@ -109,6 +124,7 @@ void kafka_fetcher_check(struct kafka_fetcher *f, uint64_t now_ns)
         if (source->resume_ns != 0 && now_ns >= source->resume_ns) {
             resume_source(f, source);
         }
+        note_starving(f, source, now_ns);
     }
 }
 
@@ -132,15 +148,17 @@ void kafka_fetcher_explain(struct kafka_fetcher *f, struct chassis_buf *why)
     const char *cause = NULL;
     for (size_t i = 0; i < f->n_sources; i++) {
         const struct kafka_source *source = &f->sources[i];
-        if (source->problem[0] != '\0') {
+        if (source->problem[0] != '\0' || source->is_starved) {
             chassis_buf_printf(&places, "%spartition %" PRId32 " at offset %" PRId64,
-                               cause != NULL ? ", " : "", source->partition, get_next(f, source));
-            cause = cause != NULL ? cause : source->problem;
+                               places.len != 0 ? ", " : "", source->partition, get_next(f, source));
+            cause = cause == NULL && source->problem[0] != '\0' ? source->problem : cause;
         }
     }
-    if (cause != NULL) {
-        kafka_add_problem(why, "the topic '%s' cannot be read in %s: %s", f->group->topic,
-                          (const char *)places.data, cause);
+    if (places.len != 0) {
+        kafka_add_problem(
+            why, "the topic '%s' cannot be read in %s: %s", f->group->topic,
+            (const char *)places.data,
+            cause != NULL ? cause : "Kafka has further records, but none has arrived for 15 s");
     }
     chassis_buf_fini(&places);
 }

@@ -20,6 +20,9 @@ struct kafka_source {
     uint64_t resume_ns;          /* not 0: the partition is paused, and its queue is not read */
     bool is_damaged;             /* at its next offset */
     size_t n_taken, taken_bytes; /* since the library's thread was last woken */
+    int64_t awaited;             /* the next offset, at the last check */
+    uint64_t fed_ns;             /* when it last did not wait for a record that Kafka has */
+    bool is_starved;
     struct kafka_probe probe;
     struct kafka_lag lag;
     char problem[200];

@@ -18,7 +18,8 @@ struct cat_kafka_claims {
     struct kafka_certificate certificate;
     pthread_mutex_t mutex; /* guards the rest */
     struct kafka_connection *connection;
-    uint64_t silent_ns; /* since when its requests time out; 0 = they do not */
+    uint64_t silent_ns;          /* since when its requests time out; 0 = they do not */
+    rd_kafka_resp_err_t refusal; /* Kafka's last answer, which the library does not repeat */
 };
 
 static int open_client(struct cat_kafka_claims *c, struct kafka_connection **ret_connection,
@@ -90,8 +91,12 @@ static int end_request(struct cat_kafka_claims *c, rd_kafka_resp_err_t error, co
 {
     if (error >= 0) { /* the library's own codes are negative */
         c->silent_ns = 0;
+        c->refusal = error;
     } else if (c->silent_ns == 0) {
         c->silent_ns = chassis_os_monotonic_ns();
+    }
+    if (error < 0 && c->refusal == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED) {
+        error = c->refusal;
     }
     int rc = error != 0 ? cat_kafka_failed(c->connection, error, err, what, topic) : 0;
     pthread_mutex_unlock(&c->mutex);

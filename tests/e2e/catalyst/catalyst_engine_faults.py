@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Streams in JetStream and Kafka when those servers drop, refuse, forget or fail to answer."""
 import queue
+import re
 import signal
 
 import lib  # noqa: F401
@@ -272,10 +273,10 @@ def a_corrected_address_of_kafka_is_used(running):
     far = started(running, "kafka", broker.url)
     far.store([1])
     right, wrong = broker.server_address[1], processes.held_address()
-    broker.of_groups = None  # or the coordinator's old address would lead the reader back
     broker.advertise(int(wrong.rpartition(":")[2]))
-    wait_for("the failure", lambda: "does not answer at its backend" in far.catalyst.output(), 120)
-    broker.of_groups = broker
+    far.catalyst.stop()  # or a client might keep the right address
+    far.catalyst.start()
+    wait_for("the failure", lambda: f"{wrong} failed" in far.catalyst.output(), 120)
     broker.advertise(right)
     far.store([2])
     check(far.numbers() == [1, 2], "events are stored and read without a restart")
@@ -292,6 +293,14 @@ def a_corrected_address_of_the_coordinator_is_used(running):
     coordinator.advertise(right)
     wait_for("the claim", lambda: broker.topics["draft-far"].commits, 120)
     check(far.numbers() == [1], "the stream is whole")
+
+
+def a_missing_right_on_the_owners_stays_named(running):
+    broker = running.add(kafka.Broker())
+    broker.coordinator = lambda _: kafka.pack("hiSi", 30, -1, "", -1)  # GROUP_AUTHORIZATION_FAILED
+    far = started(running, "kafka", broker.url)
+    line = wait_for("the check", lambda: re.search("the owner of a stream.*", far.catalyst.output()), 120)[0]
+    check("Group authorization failed" in line, line)
 
 
 def kafka_answers_strangely(running):
@@ -401,5 +410,6 @@ if __name__ == "__main__":
          names_do_not_collide_in_kafka, kafka_answers_strangely, a_window_that_could_not_be_set_is_set_later,
          deleted_and_delayed_events_are_passed_over, groups_miss_nothing_after_a_server_lost_events,
          a_silent_server_does_not_hold_up_the_end, readers_of_many_streams_do_not_hold_up_the_end,
-         streams_that_cannot_be_opened_do_not_hold_up_the_end, a_corrected_address_of_kafka_is_used,
+         streams_that_cannot_be_opened_do_not_hold_up_the_end, a_missing_right_on_the_owners_stays_named,
+     a_corrected_address_of_kafka_is_used,
          a_corrected_address_of_the_coordinator_is_used)

@@ -150,6 +150,20 @@ def numbers_that_are_used_again_are_not_overtaken(running):
                    f"{outbox.write('stray', 100, 110)}")
 
 
+def a_sequence_that_is_set_back_is_noticed(running):
+    outbox = Outbox(running)
+    outbox.store("stray", 1)
+    outbox.store("order", 2, 50)
+    shop = outbox.start()
+    outbox.send(51)
+    outbox.send(52)
+    outbox.sql("SELECT setval(pg_get_serial_sequence('draft_outbox', 'n'), max(n)) FROM draft_outbox")
+    shop.publish("order", b"<000053>", subject="000007", outbox=1)
+    outbox.store("order", 54, n=1000, key=7)
+    outbox.wait_sent(54)
+    check(outbox.list_stored()[-2:] == [53, 54], f"the key is in order: {outbox.list_stored()[-2:]}")
+
+
 def an_instance_with_a_new_rule_frees_the_key_for_both(running):
     outbox = Outbox(running)
     outbox.store("stray", 1, key=7)
@@ -176,6 +190,14 @@ def a_refused_event_without_a_key_is_tried_once(running):
     check(shop.metric(REFUSED) == 2, f"{shop.metric(REFUSED)} refusals")
 
 
+def a_transaction_that_stays_open_is_logged(running):
+    outbox = Outbox(running)
+    running.add(postgres_server.Session(outbox.postgres, f"BEGIN; {outbox.write('order', 1)}"))
+    outbox.store("stray", 2)
+    shop = outbox.start()
+    wait_for("the warning", lambda: "a transaction with an event stays open" in shop.output(), PATIENCE)
+
+
 def events_flow_without_the_right_to_see_locks(running):
     outbox = Outbox(running)
     outbox.sql("REVOKE SELECT ON pg_locks FROM PUBLIC", user="postgres")
@@ -189,4 +211,5 @@ def events_flow_without_the_right_to_see_locks(running):
 main(other_events_do_not_read_the_backlog, other_events_do_not_wait_for_a_retry,
      a_late_commit_is_not_overtaken, a_row_that_a_crash_brings_back_is_not_overtaken,
      numbers_that_are_used_again_are_not_overtaken, an_instance_with_a_new_rule_frees_the_key_for_both,
+     a_sequence_that_is_set_back_is_noticed, a_transaction_that_stays_open_is_logged,
      a_refused_event_without_a_key_is_tried_once, events_flow_without_the_right_to_see_locks)

@@ -219,6 +219,29 @@ def a_lost_membership_fails_the_check_until_it_is_back(running):
     shop.wait_healthy()
 
 
+def a_leader_that_answers_but_does_not_deliver_is_named(running):
+    shop, coordinator = prepare(running)
+    leader, is_stuck = coordinator.cluster[0], [True]
+    fetch = leader.fetch
+    check_delivery(shop.start(PATIENCE))
+
+    def hold(request):
+        answer = fetch(request)
+        leader.changed.wait_for(lambda: not is_stuck, PATIENCE)
+        return answer
+    leader.fetch = hold
+    requests = count_requests(leader, "fetch")
+    wait_for("a request for records", lambda: requests, PATIENCE)
+    shop.publish("changed", b"2")
+    shop.publish("changed", b"3")
+    shop.reports("subscriptions", "partition 0 at offset", "none has arrived")
+    with leader.changed:
+        is_stuck.clear()
+        leader.changed.notify_all()
+    shop.event(data=b"3")
+    shop.wait_healthy()
+
+
 def count_requests(broker, name):
     requests, answer = [], getattr(broker, name)
     setattr(broker, name, lambda request: requests.append(request) or answer(request))
@@ -251,4 +274,4 @@ main(a_client_without_an_answer_is_replaced, a_late_answer_costs_no_rebalance,
      a_silent_leader_is_forgotten_with_its_partition, an_outage_ends_when_the_leader_answers,
      a_mute_coordinator_is_named_also_without_the_topic, an_address_that_drops_packets_is_named,
      a_lost_membership_fails_the_check_until_it_is_back, forbidden_dead_letters_do_not_hurry_the_monitor,
-     it_stops_while_it_waits_for_the_answer)
+     a_leader_that_answers_but_does_not_deliver_is_named, it_stops_while_it_waits_for_the_answer)
