@@ -25,8 +25,15 @@ static void hold_refused(struct sql_relay *r)
     }
     int64_t suspect = sql_batch_find_last_suspect(&r->batch);
     if (suspect != 0) {
+        chassis_log_warn(r->db->log, "Kafka refuses a request: its events are sent one by one",
+                         chassis_f_str("database", r->db->name), chassis_f_err(&r->suspicion));
         reader->singly_until = suspect;
         reader->cursor = r->batch.items->n - 1; /* the floor must stay below them */
+    }
+    for (size_t i = 0; suspect == 0 && i < r->batch.n; i++) {
+        if (r->batch.items[i].n == r->suspect) {
+            sql_relay_report_refusal(&r->batch.items[i], r->suspicion.text);
+        }
     }
     sql_batch_drop_kept(&r->batch);
 }
@@ -52,6 +59,16 @@ static int write_outcome(const struct sql_relay *r, struct sql_slot *slot, struc
     return rc;
 }
 
+/* A crash brings the last deletions back, and those events are sent again. So the later ones must stay
+ * too. The lock's connection has not survived a crash; one that was taken before this question will
+ * not survive the next. */
+static bool has_lock(const struct sql_relay *r, struct sql_wait *wait)
+{
+    struct chassis_error why = {0};
+    return !r->keeps_order || !r->db->engine->remote ||
+           sql_script(r->lock, "SELECT 1", wait, NULL, &why) == 0;
+}
+
 int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
 {
     struct sql_slot *slot = NULL;
@@ -62,7 +79,7 @@ int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct c
         return 0;
     }
     CHASSIS_TRY(sql_take(r->db->writers, wait, &slot, why));
-    int rc = write_outcome(r, slot, wait, why);
+    int rc = has_lock(r, wait) ? write_outcome(r, slot, wait, why) : CHASSIS_NOT_LEADER;
     sql_give(slot);
     return rc;
 }

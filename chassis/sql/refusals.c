@@ -1,12 +1,17 @@
 #include "sql/refusals.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "base/hash.h"
 #include "os/os.h"
+#include "sql/closed.h"
 
-enum { QUIET_MS = 60000 };
+enum { QUIET_MS = 60000, SHOWN_MAX = 4 };
+enum {
+    TOPIC_SHOWN_MS = 10000,
+    EVENT_SHOWN_MS = SQL_RETRY_MAX_MS + 30000
+}; /* beyond the next retry */
 
 void sql_refusals_init(struct sql_refusals *r)
 {
@@ -19,38 +24,55 @@ void sql_refusals_fini(struct sql_refusals *r)
     pthread_mutex_destroy(&r->mutex);
 }
 
-bool sql_refusals_note_cause(struct sql_refusals *r, const char *text)
+/* The cause with that text, or else the one that is given up for it. */
+static struct sql_cause *find_cause(struct sql_refusals *r, const char *text)
 {
-    uint32_t hash = chassis_crc32c(0, text, strlen(text));
+    struct sql_cause *oldest = r->causes;
+    for (struct sql_cause *c = r->causes; c < r->causes + SQL_CAUSES; c++) {
+        if (strncmp(c->text, text, sizeof c->text - 1) == 0) {
+            return c;
+        }
+        oldest = c->logged_ns < oldest->logged_ns ? c : oldest;
+    }
+    *oldest = (struct sql_cause){0};
+    snprintf(oldest->text, sizeof oldest->text, "%s", text);
+    return oldest;
+}
+
+bool sql_refusals_note_cause(struct sql_refusals *r, int64_t n, int status, const char *text)
+{
     uint64_t now_ns = chassis_os_monotonic_ns();
-    size_t oldest = 0;
-    bool is_new = true;
+    uint64_t shown_ms = sql_closes_topic(status) ? TOPIC_SHOWN_MS : EVENT_SHOWN_MS;
     pthread_mutex_lock(&r->mutex);
-    snprintf(r->last, sizeof r->last, "%s", text);
-    for (size_t i = 0; i < SQL_CAUSES; i++) {
-        is_new = is_new && (r->logged[i].hash != hash || now_ns >= r->logged[i].until_ns);
-        oldest = r->logged[i].until_ns < r->logged[oldest].until_ns ? i : oldest;
-    }
-    if (is_new) {
-        r->logged[oldest].hash = hash;
-        r->logged[oldest].until_ns = now_ns + QUIET_MS * CHASSIS_NS_PER_MS;
-    }
+    struct sql_cause *c = find_cause(r, text);
+    bool is_new = now_ns >= c->logged_ns;
+    c->n = n;
+    c->shown_ns = now_ns + shown_ms * CHASSIS_NS_PER_MS;
+    c->logged_ns = is_new ? now_ns + QUIET_MS * CHASSIS_NS_PER_MS : c->logged_ns;
     pthread_mutex_unlock(&r->mutex);
     return is_new;
 }
 
-void sql_refusals_forget_last(struct sql_refusals *r)
+void sql_refusals_hide_causes(struct sql_refusals *r)
 {
     pthread_mutex_lock(&r->mutex);
-    r->last[0] = '\0';
+    for (size_t i = 0; i < SQL_CAUSES; i++) {
+        r->causes[i].shown_ns = 0;
+    }
     pthread_mutex_unlock(&r->mutex);
 }
 
 void sql_refusals_explain(struct sql_refusals *r, struct chassis_buf *why)
 {
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    unsigned n_shown = 0;
     pthread_mutex_lock(&r->mutex);
-    if (r->last[0] != '\0') {
-        chassis_buf_printf(why, ": the broker has refused one: %s", r->last);
+    for (struct sql_cause *c = r->causes; c < r->causes + SQL_CAUSES && n_shown < SHOWN_MAX; c++) {
+        if (now_ns < c->shown_ns) {
+            chassis_buf_printf(why, "%s: %s (n = %" PRId64 ")",
+                               n_shown++ == 0 ? ": the broker has refused one" : "; and one",
+                               c->text, c->n);
+        }
     }
     pthread_mutex_unlock(&r->mutex);
 }

@@ -94,7 +94,20 @@ int sql_relay_check_event(const struct sql_relay *r, const struct chassis_event 
     return r->keeps_order ? kafka_event_validate(event, err) : 0;
 }
 
-/* Without a `text`, a refusal is not logged. One that holds for all events of a type is logged rarely. */
+/* A cause that holds for all events of a type is logged rarely. */
+void sql_relay_report_refusal(const struct sql_outgoing *sent, const char *text)
+{
+    struct sql_relay *r = sent->relay;
+    bool is_new = sql_refusals_note_cause(&r->refusals, sent->n, sent->status, text);
+    bool is_of_type = sql_closes_topic(sent->status) || sent->status == CHASSIS_FAILED_PRECONDITION;
+    if (is_new || !is_of_type || !r->keeps_order) {
+        chassis_log_warn(r->db->log, "the broker refuses an event: it stays in the outbox",
+                         chassis_f_str("database", r->db->name), chassis_f_i64("n", sent->n),
+                         chassis_f_code(sent->status), chassis_f_str("error", text));
+    }
+}
+
+/* Without a `text`, a refusal is not reported. */
 static void note_answer(struct sql_outgoing *sent, int status, const char *text)
 {
     struct sql_relay *r = sent->relay;
@@ -103,26 +116,22 @@ static void note_answer(struct sql_outgoing *sent, int status, const char *text)
         chassis_counter_add(r->published, 1);
     } else if (status != CHASSIS_SHUTTING_DOWN) {
         chassis_counter_add(r->refused, 1);
-    }
-    if (status == 0 || status == CHASSIS_SHUTTING_DOWN || text == NULL) {
-        return;
-    }
-    bool is_new = sql_refusals_note_cause(&r->refusals, text);
-    bool is_of_type = sql_closes_topic(status) || status == CHASSIS_FAILED_PRECONDITION;
-    if (is_new || !is_of_type || !r->keeps_order) {
-        chassis_log_warn(r->db->log, "the broker refuses an event: it stays in the outbox",
-                         chassis_f_str("database", r->db->name), chassis_f_i64("n", sent->n),
-                         chassis_f_code(status), chassis_f_str("error", text));
+        if (text != NULL) {
+            sql_relay_report_refusal(sent, text);
+        }
     }
 }
 
-/* Of the suspects of a wave only the first is logged. Each is then sent alone, and logged if it is bad. */
+/* Only the batch's outcome tells whether a suspect is to blame. */
 static void on_answer(int status, const char *text, void *data)
 {
-    struct sql_relay *r = ((struct sql_outgoing *)data)->relay;
-    bool is_quiet = r->keeps_order && sql_batch_is_suspicious(status) &&
-                    atomic_exchange(&r->has_logged_suspect, true);
-    note_answer(data, status, is_quiet ? NULL : text);
+    struct sql_outgoing *sent = data;
+    struct sql_relay *r = sent->relay;
+    bool is_suspect = r->keeps_order && sql_batch_is_suspicious(status);
+    if (is_suspect && atomic_exchange(&r->suspect, sent->n) == 0) {
+        chassis_error_set(&r->suspicion, status, "%s", text != NULL ? text : "");
+    }
+    note_answer(sent, status, is_suspect ? NULL : text);
     if (--r->unanswered == 0) {
         sql_keeper_wake(r->db);
     }
@@ -164,7 +173,6 @@ static bool send_wave(struct sql_relay *r, struct sql_outgoing *const *wave, siz
     struct chassis_error err = {0};
     struct sql_holds refused = {0};
     r->has_sent = true;
-    r->has_logged_suspect = false;
     r->unanswered = 1; /* this function */
     for (size_t i = 0; i < n; i++) {
         struct sql_outgoing *s = wave[i];
@@ -284,13 +292,17 @@ static bool send_waves(struct sql_relay *r, struct sql_wait *wait)
     return false;
 }
 
-/* A pass over waiting events outlasts another holder, or two processes might never complete one. */
+/* A pass over waiting events outlasts another holder, or two processes might never complete one. Any
+ * other pass to Kafka ends with its lock, because a crash may have brought rows back meanwhile. */
 static int take_lock(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
 {
     int rc = sql_lock((const char *)r->lock_name.data, FROZEN_MS, wait, &r->lock, why);
     if (rc == 0) {
         r->locked_ns = chassis_os_monotonic_ns();
         sql_backlog_review(&r->backlog, wait);
+        if (r->keeps_order && !sql_backlog_has_events(&r->backlog)) {
+            sql_backlog_drop_passes(&r->backlog);
+        }
     } else if (!sql_backlog_has_events(&r->backlog)) {
         end_pass(r);
     }
@@ -321,6 +333,7 @@ static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle
         return rc == CHASSIS_BUSY ? 0 : rc;
     }
     sql_backlog_choose_reader(b);
+    r->suspect = 0;
     uint64_t began_ns = chassis_os_monotonic_ns();
     rc = sql_reader_read_rows(b->reader, wait, r->keeps_order ? INT64_MAX : sql_now_ms(), &r->arena,
                               &rows, why);
@@ -348,12 +361,14 @@ static int settle_batch(struct sql_relay *r, struct sql_wait *wait, struct chass
 {
     if (r->keeps_order) {
         tend_lock(r, wait);
-        if (r->lock == NULL) {
-            r->batch.n = 0;
-            return 0;
-        }
     }
-    int rc = sql_relay_store_outcome(r, wait, why);
+    int rc = r->lock != NULL || !r->keeps_order ? sql_relay_store_outcome(r, wait, why)
+                                                : CHASSIS_NOT_LEADER;
+    if (rc == CHASSIS_NOT_LEADER && r->keeps_order) {
+        end_pass(r);
+        r->batch.n = 0;
+        return 0;
+    }
     if (rc == 0) {
         r->batch.n = 0;
         end_batch(r);
@@ -412,7 +427,7 @@ static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error
             chassis_gauge_set(r->events, rows.cells[0].i64);
             sql_backlog_note_oldest(&r->backlog, rows.cells[1].i64);
             if (rows.cells[0].i64 == 0) {
-                sql_refusals_forget_last(&r->refusals);
+                sql_refusals_hide_causes(&r->refusals);
             }
             chassis_gauge_set(r->age,
                               rows.cells[1].i64 < now_ms ? (now_ms - rows.cells[1].i64) / 1000 : 0);

@@ -26,7 +26,8 @@ struct sql_relay {
     struct sql_backlog backlog;
     struct sql_sent kept;
     atomic_size_t unanswered;
-    atomic_bool has_logged_suspect; /* of this wave */
+    _Atomic int64_t suspect;        /* the number of one of this batch, or 0 */
+    struct chassis_error suspicion; /* why Kafka has refused the first */
     atomic_bool wanted;             /* the table may have events that are due */
     struct chassis_error failure;   /* of the last step */
     atomic_bool failing;
@@ -35,7 +36,10 @@ struct sql_relay {
     struct chassis_counter *published, *refused;
 };
 
-/* Deletes the events of the answered batch that the broker has taken, and postpones or holds the others. */
+/* Deletes the events of the answered batch that the broker has taken, and postpones or holds the others.
+ * CHASSIS_NOT_LEADER: the order of keys needs the lock, and that is lost. */
 int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why);
+/* Logs it, and gives it to the check. Any thread. */
+void sql_relay_report_refusal(const struct sql_outgoing *sent, const char *text);
 
 #endif

@@ -59,6 +59,16 @@ class Outbox:
         wait_for(f"event {number}", lambda: number in self.list_stored() and not self.sql(
             f"SELECT n FROM draft_outbox WHERE id = '{number}'"), PATIENCE)
 
+    def crash(self):
+        """Only one process dies, so the server's time of start stays."""
+        def find_checkpointer():
+            with contextlib.suppress(Failed):
+                return self.sql("SELECT pid FROM pg_stat_activity WHERE backend_type ~ '^check'", "postgres")
+            return None
+        killed = find_checkpointer()
+        os.kill(int(killed), signal.SIGKILL)
+        wait_for("the recovery", lambda: find_checkpointer() not in (None, "", killed), PATIENCE, 0.01)
+
     def count_reads(self):
         """A backend reports what it has read when it ends."""
         others = "FROM pg_stat_activity WHERE datname = 'shop' AND pid <> pg_backend_pid()"
@@ -132,16 +142,29 @@ def behind_a_backlog(running):
 
 
 def a_row_that_a_crash_brings_back_is_not_overtaken(running):
-    """Only a backend dies, so the server's time of start stays."""
-    def find_checkpointer():
-        with contextlib.suppress(Failed):
-            return outbox.sql("SELECT pid FROM pg_stat_activity WHERE backend_type ~ '^check'", "postgres")
-        return None
     with behind_a_backlog(running) as outbox:
         outbox.store("order", 1, n=1)
-        killed = find_checkpointer()
-        os.kill(int(killed), signal.SIGKILL)
-        wait_for("the recovery", lambda: find_checkpointer() not in (None, "", killed), PATIENCE)
+        outbox.crash()
+
+
+def a_short_crash_in_a_pass_leaves_each_key_on_its_newest_event(running):
+    """The first deletion is undone by hand, because no test can choose what a crash loses."""
+    outbox = Outbox(running)
+    outbox.store("order", 1, 1500, key="g % 5")
+    first = outbox.sql("SELECT min(n) FROM draft_outbox")
+    produce, crashed = outbox.broker.produce, []
+
+    def crash(request):
+        if b"<000300>" in request.data and not crashed:
+            outbox.store("order", 1, key=1, n=first)
+            outbox.crash()
+            crashed.append(True)
+        return produce(request)
+    outbox.broker.produce = crash
+    outbox.start()
+    wait_for("all events", lambda: crashed and not outbox.sql("SELECT n FROM draft_outbox"), PATIENCE)
+    last = [n for n in outbox.list_stored() if n % 5 == 1][-1]
+    check(last == 1496, f"the key ends on {last}")
 
 
 def numbers_that_are_used_again_are_not_overtaken(running):
@@ -211,5 +234,6 @@ def events_flow_without_the_right_to_see_locks(running):
 main(other_events_do_not_read_the_backlog, other_events_do_not_wait_for_a_retry,
      a_late_commit_is_not_overtaken, a_row_that_a_crash_brings_back_is_not_overtaken,
      numbers_that_are_used_again_are_not_overtaken, an_instance_with_a_new_rule_frees_the_key_for_both,
+     a_short_crash_in_a_pass_leaves_each_key_on_its_newest_event,
      a_sequence_that_is_set_back_is_noticed, a_transaction_that_stays_open_is_logged,
      a_refused_event_without_a_key_is_tried_once, events_flow_without_the_right_to_see_locks)

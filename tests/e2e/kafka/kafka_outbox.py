@@ -56,10 +56,16 @@ def only_the_holder_of_the_lock_deletes_events(running):
 def the_check_tells_a_refusal_from_an_outage(running):
     broker = running.add(kafka_broker.Broker())
     broker.topics["orders"] = kafka_broker.Topic({"max.message.bytes": "1000"})
-    shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=*=orders", sql=1)
+    shop = start(running, "shop", f"kafka://{broker.url}", f"{KEY}topics=changed=orders,late=late", sql=1)
     shop.publish("changed", bytes(2000), subject="a", outbox=1)
+    for kind in "stray", "late":
+        shop.publish(kind, subject=kind, outbox=1)
     shop.reports("database_main", "wait in the outbox")
-    check("has refused one" in shop.problems()["database_main"], "it points to the refusal")
+    text = shop.problems()["database_main"]
+    check("has refused one" in text and "(n = 1)" in text, f"it points to the row: {text}")
+    check("'stray'" in text and "'late' does not exist" in text, f"it names each cause: {text}")
+    broker.topics["late"] = kafka_broker.Topic({})
+    wait_for("that a cured cause goes", lambda: "'late'" not in shop.problems()["database_main"], PATIENCE)
 
 
 def list_stored(topic):
@@ -222,7 +228,8 @@ def an_overtaken_event_is_logged(running):
 def a_refused_request_is_logged_once(running):
     shop, stored = refuse_the_second_of_three(running, 10, f"{KEY}properties=linger.ms=1000")
     check(stored == b"123" and shop.metric("chassis_broker_refused_total") == 2, "two were refused")
-    check(shop.output().count("the broker refuses an event") == 1, "that takes one line")
+    check(shop.output().count("Kafka refuses a request") == 1, "that takes one line")
+    check("the broker refuses an event" not in shop.output(), "no innocent event is blamed")
 
 
 main(a_lost_lock_is_logged_also_after_the_answer, a_refused_request_is_logged_once,
