@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "kafka/handshake.h"
+#include "kafka/pace.h"
 #include "os/os.h"
 
 enum {
@@ -331,6 +332,7 @@ static int start_client(struct kafka_connection *c, const char *password, struct
     rd_kafka_conf_set_opaque(o->conf, c);
     rd_kafka_conf_set_log_cb(o->conf, on_log);
     rd_kafka_conf_set_error_cb(o->conf, on_error);
+    kafka_pace_connections(o->conf);
     CHASSIS_TRY(set_access(o->conf, &c->access, password, err));
     CHASSIS_TRY(set_properties(o->conf, o->properties, err));
     kafka_handshakes_begin_attaching(&c->handshakes);

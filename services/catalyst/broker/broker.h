@@ -166,9 +166,14 @@ struct cat_stream_listener {
     void (*centre_time_changed)(void *data);
     void *data;
 };
+struct cat_unavailable_stream {
+    struct chassis_view name;
+    const char *failure; /* the last one of any such stream; "" = none yet */
+    uint32_t next;       /* 0 at first */
+};
+/* Steps to the next stream that could not be opened at its backend. False if there is none. */
+bool cat_broker_find_unavailable(struct cat_broker *broker, struct cat_unavailable_stream *it);
 /* One listener; zeroed = none. */
-/* The name of one stream that could not be opened at its backend, and how many there are. */
-uint32_t cat_broker_unavailable(struct cat_broker *broker, struct chassis_view *ret_name);
 void cat_broker_listen(struct cat_broker *broker, struct cat_stream_listener listener);
 /* A stream of another engine has opened, later than the broker. One listener; NULL = none. */
 void cat_broker_on_stream_opened(struct cat_broker *broker,

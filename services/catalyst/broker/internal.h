@@ -164,6 +164,7 @@ struct cat_broker {
     void *opened_data;
     struct chassis_list changes;       /* of streams, under way */
     uint32_t n_unavailable, n_opening; /* unavailable.c */
+    struct chassis_error open_failure; /* the last one of an unavailable stream */
     struct chassis_timer unavailable;
     bool closing, engines_closing;
     struct chassis_task close_task, draining;

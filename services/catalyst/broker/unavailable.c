@@ -19,6 +19,7 @@ static void show(struct stream *s, struct cat_log *log)
     bool remote = s->phase == STREAM_UNAVAILABLE;
     if (remote && --b->n_unavailable == 0) {
         chassis_log_info(b->log, "every stream is open");
+        b->open_failure = (struct chassis_error){0};
     }
     cat_adopt_log(s, log, floor);
     cat_model_show(b, s);
@@ -58,6 +59,7 @@ static void on_opened(void *data, struct cat_log *log, const struct chassis_erro
         show(s, log);
         return;
     }
+    b->open_failure = *err;
     if (!s->failure_logged) { /* once, not every two seconds */
         chassis_log_error(b->log, "a stream is unavailable: its events are refused",
                           chassis_f_view("stream", stream_name(s)), chassis_f_err(err));
@@ -105,16 +107,17 @@ void cat_unavailable_init(struct cat_broker *b)
     b->unavailable.run = on_again;
 }
 
-uint32_t cat_broker_unavailable(struct cat_broker *b, struct chassis_view *ret_name)
+bool cat_broker_find_unavailable(struct cat_broker *b, struct cat_unavailable_stream *it)
 {
-    uint32_t n = 0;
-    for (uint32_t i = 0; b->n_unavailable != 0 && i < b->cap_numbers; i++) {
-        const struct stream *s = b->by_number[i];
-        if (s != NULL && s->phase == STREAM_UNAVAILABLE && n++ == 0) {
-            *ret_name = stream_name(s);
+    it->failure = b->open_failure.text;
+    while (b->n_unavailable != 0 && it->next < b->cap_numbers) {
+        const struct stream *s = b->by_number[it->next++];
+        if (s != NULL && s->phase == STREAM_UNAVAILABLE) {
+            it->name = stream_name(s);
+            return true;
         }
     }
-    return n;
+    return false;
 }
 
 int cat_stream_missing(struct cat_broker *b, struct chassis_view name, struct chassis_error *err)

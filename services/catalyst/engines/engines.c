@@ -47,7 +47,7 @@ CONFIG_KEYS(config, KEYS);
 
 struct trouble {
     struct chassis_list link;
-    const char *problem;
+    const char *problem; /* behind the name */
     char stream[];
 };
 
@@ -149,9 +149,10 @@ static void on_report(void *data, const char *stream, const char *problem)
         }
     }
     if (problem != NULL) {
-        struct trouble *trouble = chassis_base_alloc(sizeof *trouble + strlen(stream) + 1);
-        trouble->problem = problem;
-        memcpy(trouble->stream, stream, strlen(stream) + 1);
+        struct trouble *trouble =
+            chassis_base_alloc(sizeof *trouble + strlen(stream) + strlen(problem) + 2);
+        char *end = mempcpy(trouble->stream, stream, strlen(stream) + 1);
+        trouble->problem = memcpy(end, problem, strlen(problem) + 1);
         chassis_list_append(&engines->troubles, &trouble->link);
     }
     count_lost_streams(engines);
@@ -160,11 +161,17 @@ static void on_report(void *data, const char *stream, const char *problem)
 bool cat_engines_are_well(struct cat_engines *engines, struct cat_broker *broker,
                           struct chassis_buf *ret_why)
 {
-    struct chassis_view name;
-    unsigned all = cat_broker_unavailable(broker, &name), named = all != 0;
-    if (all != 0) {
-        chassis_buf_printf(ret_why, "stream '%.*s' is not open at its backend",
-                           CHASSIS_VIEW_ARG(name));
+    unsigned all = 0, named = 0;
+    struct cat_unavailable_stream s = {0};
+    while (cat_broker_find_unavailable(broker, &s)) {
+        if (all++ == 0) {
+            named++;
+            chassis_buf_printf(ret_why, "stream '%.*s' is not open at its backend",
+                               CHASSIS_VIEW_ARG(s.name));
+        }
+    }
+    if (all != 0 && s.failure[0] != '\0') {
+        chassis_buf_printf(ret_why, " (%s)", s.failure);
     }
     chassis_list_foreach (it, &engines->troubles) {
         const struct trouble *t = chassis_list_entry(it, struct trouble, link);

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 
-enum { N_SETTINGS = 4, ELECTION_PAUSE_MS = 100, CLUSTER_REPLICAS = 3 };
+enum { N_SETTINGS = 4, ELECTION_PAUSE_MS = 100, OPERATION_MS = 5000, CLUSTER_REPLICAS = 3 };
 
 /* Catalyst alone removes events. */
 static const char *const settings[N_SETTINGS][2] = {
@@ -30,7 +30,7 @@ static struct request request_begin(rd_kafka_t *rk, int32_t broker)
     struct request r = {.queue = rd_kafka_queue_new(rk),
                         .options = rd_kafka_AdminOptions_new(rk, RD_KAFKA_ADMIN_OP_ANY)};
     rd_kafka_AdminOptions_set_request_timeout(r.options, KAFKA_ANSWER_MS, text, sizeof text);
-    rd_kafka_AdminOptions_set_operation_timeout(r.options, KAFKA_ANSWER_MS / 2, text, sizeof text);
+    rd_kafka_AdminOptions_set_operation_timeout(r.options, OPERATION_MS, text, sizeof text);
     if (broker >= 0) {
         rd_kafka_AdminOptions_set_broker(r.options, broker, text, sizeof text);
     }
@@ -231,6 +231,9 @@ rd_kafka_resp_err_t cat_kafka_topic_open(rd_kafka_t *rk, const char *stream,
     }
     check_replicas(options, ret_topic, &at);
     rd_kafka_resp_err_t unset = error == 0 ? configure(rk, at.leader, ret_topic) : 0;
+    if (unset == RD_KAFKA_RESP_ERR__TIMED_OUT || unset == RD_KAFKA_RESP_ERR__TRANSPORT) {
+        return unset; /* the leader does not answer, which says nothing about the settings */
+    }
     if (unset != 0) {
         chassis_log_warn(options->log,
                          "Kafka may remove events by itself: set retention.ms and retention.bytes "

@@ -8,7 +8,8 @@
 
 #include "catalyst/engines/remote.h"
 
-enum { KAFKA_ANSWER_MS = 10000, KAFKA_PARTITION = 0 };
+enum { KAFKA_ANSWER_MS = 9000 }; /* so that dctl, which waits for 10 s, gets the cause */
+enum { KAFKA_PARTITION = 0 };
 #define KAFKA_MESSAGE_BYTES_MAX "2000000" /* room for the largest event */
 
 /* Finds or makes the topic of a stream, and switches Kafka's own retention off for it. */

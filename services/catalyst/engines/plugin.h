@@ -16,7 +16,7 @@
 #include "catalyst/broker/log.h"
 
 /* Increment when the ABI of log.h or of this file changes. */
-enum { CAT_ENGINE_PLUGIN_VERSION = 6 };
+enum { CAT_ENGINE_PLUGIN_VERSION = 7 };
 
 /* How to get in. NULL = not set. */
 struct cat_engine_login {
@@ -44,7 +44,7 @@ struct cat_engine_plugin_options {
     const char *owner; /* this Catalyst's name in the claims on streams; NULL = make none */
     struct chassis_config_list take_over; /* owners whose streams it may claim */
     uint64_t check_interval_ms;           /* 0 = streams are not checked */
-    /* On the loop: what is wrong with a stream, as a constant text; NULL when that has ended. */
+    /* On the loop: what is wrong with a stream, in a borrowed text; NULL when that has ended. */
     void (*report)(void *data, const char *stream, const char *problem);
     void *report_data;
 };

@@ -111,9 +111,27 @@ int cat_remote_taken(const struct remote_log *log, int code, struct chassis_erro
 
 /* ---- checks ---- */
 
+/* The cause may become clearer with each check. */
+static void tell_service(const struct remote_log *log, const char *problem,
+                         const struct chassis_error *err)
+{
+    const struct engine *engine = log->engine;
+    char text[2 * CHASSIS_ERROR_TEXT_MAX];
+    if (problem == unwell || problem == unread) {
+        snprintf(text, sizeof text, "%s (%s)", problem, chassis_error_text(err));
+        problem = text;
+    }
+    if (engine->options.report != NULL) {
+        engine->options.report(engine->options.report_data, log->name, problem);
+    }
+}
+
 static void report(struct remote_log *log, const char *problem, const struct chassis_error *err)
 {
     const struct engine *engine = log->engine;
+    if (problem != NULL || log->problem != NULL) {
+        tell_service(log, problem, err);
+    }
     if (problem == log->problem) {
         return;
     }
@@ -127,9 +145,6 @@ static void report(struct remote_log *log, const char *problem, const struct cha
                           chassis_f_err(err));
     } else if (!log->closing) {
         chassis_log_info(engine->log, "a stream answers again", chassis_f_str("stream", log->name));
-    }
-    if (engine->options.report != NULL) {
-        engine->options.report(engine->options.report_data, log->name, problem);
     }
 }
 

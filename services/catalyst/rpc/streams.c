@@ -3,6 +3,7 @@
 #include "catalyst/rpc/reply.h"
 #include "catalyst/rpc/access.h"
 #include "catalyst/rpc/site_role.h"
+#include "proto/wire.h"
 
 static EV(Stream) * message_of(struct chassis_call *call, const struct cat_stream_info *info)
 {
@@ -134,12 +135,25 @@ static int list_one(void *data, const struct cat_stream_info *info)
     return cat_page_add(page, stream, stream->config->name);
 }
 
+static void add_unavailable(struct cat_page *page, struct chassis_view prefix)
+{
+    struct cat_unavailable_stream s = {0};
+    while (cat_broker_find_unavailable(cat_service_of(page->call)->broker, &s)) {
+        if (chassis_view_starts_with(s.name, prefix) && cat_shows(page->call, s.name)) {
+            wire_append_bytes(&page->out, 3, s.name);
+        }
+    }
+}
+
 static void list(struct chassis_call *call, const EV(ListStreamsRequest) * req)
 {
     struct cat_page page;
     if (cat_may_list(call) && cat_page_begin(&page, call, req->limit)) {
         cat_stream_list(cat_service_of(call)->broker, chassis_view_str(req->name_prefix),
                         chassis_view_str(req->page_token), list_one, &page);
+        if (req->page_token[0] == '\0') {
+            add_unavailable(&page, chassis_view_str(req->name_prefix));
+        }
         cat_page_reply(&page);
     }
 }

@@ -6,7 +6,7 @@ import signal
 
 import lib  # noqa: F401
 import kafka_broker as kafka
-from e2e import actors_pb, check, client, dctl_ok, events_pb, grpc, main, processes, status_of, wait_for
+from e2e import actors_pb, check, client, dctl, dctl_ok, events_pb, grpc, main, processes, status_of, wait_for
 from nats_server import Nats
 from streams import consumed, ids, wait_for_stream
 
@@ -268,6 +268,22 @@ def names_do_not_collide_in_kafka(running):
     check(streams[1].numbers() == [1], "also when the other name is free again")
 
 
+def explain_readiness(catalyst):
+    return processes.http(catalyst.url("/readyz"))[2].decode()
+
+
+def a_wrong_address_is_named_and_not_tried_without_a_pause(running):
+    """Each attempt wakes a thread of the library, and that is a write."""
+    broker, wrong = running.add(kafka.Broker()), processes.held_address()
+    broker.advertise(int(wrong.rpartition(":")[2]))
+    catalyst = running.service("catalyst", [f"--catalyst.engines.kafka.url={broker.url}"])
+    refused = dctl(catalyst.address, "--timeout=60s", "streams", "create", "far", "--backend", "kafka")
+    check(refused.code != 0 and wrong in refused.err, refused.err)
+    with open(f"/proc/{catalyst.server.pid}/io", encoding="ascii") as f:
+        writes = int(re.search(r"syscw: (\d+)", f.read())[1])
+    check(writes < 3000, f"{writes} writes")
+
+
 def a_corrected_address_of_kafka_is_used(running):
     broker = running.add(kafka.Broker())
     far = started(running, "kafka", broker.url)
@@ -276,7 +292,10 @@ def a_corrected_address_of_kafka_is_used(running):
     broker.advertise(int(wrong.rpartition(":")[2]))
     far.catalyst.stop()  # or a client might keep the right address
     far.catalyst.start()
-    wait_for("the failure", lambda: f"{wrong} failed" in far.catalyst.output(), 120)
+    wait_for("the cause", lambda: re.search(f"not open.*{wrong}", explain_readiness(far.catalyst)), 120)
+    check("may remove events" not in far.catalyst.output(), "the log does not blame the topic's settings")
+    listed = dctl(far.catalyst.address, "streams", "list")
+    check(listed.code == 0 and "stream 'far' is left out" in listed.err, listed.err)
     broker.advertise(right)
     far.store([2])
     check(far.numbers() == [1, 2], "events are stored and read without a restart")
@@ -289,7 +308,7 @@ def a_corrected_address_of_the_coordinator_is_used(running):
     coordinator.advertise(int(processes.held_address().rpartition(":")[2]))
     far = started(running, "kafka", broker.url)
     far.store([1])
-    wait_for("the failure", lambda: "a stream is not claimed" in far.catalyst.output(), 120)
+    wait_for("the cause", lambda: re.search("claim.*Connection refused", explain_readiness(far.catalyst)), 120)
     coordinator.advertise(right)
     wait_for("the claim", lambda: broker.topics["draft-far"].commits, 120)
     check(far.numbers() == [1], "the stream is whole")
@@ -411,5 +430,5 @@ if __name__ == "__main__":
          deleted_and_delayed_events_are_passed_over, groups_miss_nothing_after_a_server_lost_events,
          a_silent_server_does_not_hold_up_the_end, readers_of_many_streams_do_not_hold_up_the_end,
          streams_that_cannot_be_opened_do_not_hold_up_the_end, a_missing_right_on_the_owners_stays_named,
-     a_corrected_address_of_kafka_is_used,
+         a_corrected_address_of_kafka_is_used, a_wrong_address_is_named_and_not_tried_without_a_pause,
          a_corrected_address_of_the_coordinator_is_used)

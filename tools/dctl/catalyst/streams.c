@@ -164,6 +164,24 @@ static struct dctl_node *row_of(struct dctl *d, const void *item)
     return row;
 }
 
+static void note_unavailable_streams(struct dctl *d, char *prefix)
+{
+    Draft__Events__V1__ListStreamsRequest req = DRAFT__EVENTS__V1__LIST_STREAMS_REQUEST__INIT;
+    Draft__Events__V1__ListStreamsResponse *res;
+    struct chassis_error err = {0};
+    req.name_prefix = prefix;
+    req.limit = 1;
+    if (DCTL_READ(d, events_stream_service_list, &req, &res, &err) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < res->n_unavailable_streams; i++) {
+        dctl_printf(d->err,
+                    "dctl: stream '%s' is left out, because it is not open at its backend; "
+                    "Catalyst's /readyz says why\n",
+                    res->unavailable_streams[i]);
+    }
+}
+
 static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     static const char columns[] =
@@ -171,8 +189,10 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
     Draft__Events__V1__ListStreamsRequest req = DRAFT__EVENTS__V1__LIST_STREAMS_REQUEST__INIT;
     req.name_prefix = argc != 0 ? argv[0] : req.name_prefix;
     req.limit = PAGE;
-    return dctl_print_all(d, &events_stream_service_list_method, &req, "streams", row_of, columns,
-                          err);
+    CHASSIS_TRY(dctl_print_all(d, &events_stream_service_list_method, &req, "streams", row_of,
+                               columns, err));
+    note_unavailable_streams(d, req.name_prefix);
+    return 0;
 }
 
 static int cmd_purge(struct dctl *d, int argc, char **argv, struct chassis_error *err)

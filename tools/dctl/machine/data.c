@@ -117,7 +117,7 @@ static int count_in_catalyst(struct dctl *d, struct chassis_error *err)
         const Draft__Events__V1__Stream *s = res->streams[i];
         rc = s->last_sequence != 0 || s->groups != 0 || strcmp(s->config->name, "default") != 0;
     }
-    return rc;
+    return rc != 0 ? rc : res->n_unavailable_streams != 0;
 }
 
 static int count_in_draco(struct dctl *d, struct chassis_error *err)
