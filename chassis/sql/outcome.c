@@ -38,6 +38,16 @@ static void hold_refused(struct sql_relay *r)
     sql_batch_drop_kept(&r->batch);
 }
 
+/* A crash brings the last deletions back, and those events are sent again. So the later ones must stay
+ * too. The lock has not survived an earlier crash, and the open transaction will not survive a later one,
+ * even behind a pooler. */
+static int begin_under_lock(const struct sql_relay *r, struct sql_slot *slot, struct sql_wait *wait,
+                            struct chassis_error *why)
+{
+    CHASSIS_TRY(sql_script(slot, "BEGIN", wait, NULL, why));
+    return sql_script(r->lock, "SELECT 1", wait, NULL, why) == 0 ? 0 : CHASSIS_NOT_LEADER;
+}
+
 /* The commit is not synced, because a lost deletion only repeats events. A connection to SQLite that
  * may have been left in that mode is closed. */
 static int write_outcome(const struct sql_relay *r, struct sql_slot *slot, struct sql_wait *wait,
@@ -45,9 +55,12 @@ static int write_outcome(const struct sql_relay *r, struct sql_slot *slot, struc
 {
     bool remote = r->db->engine->remote, relaxed = !remote && !r->db->in_memory;
     struct chassis_buf script = {0};
-    chassis_buf_append_str(&script, remote    ? "BEGIN; SET LOCAL synchronous_commit = off;"
-                                    : relaxed ? "PRAGMA synchronous = NORMAL; BEGIN;"
-                                              : "BEGIN;");
+    if (remote && r->keeps_order) {
+        CHASSIS_TRY(begin_under_lock(r, slot, wait, why));
+    } else {
+        chassis_buf_append_str(&script, relaxed ? "PRAGMA synchronous = NORMAL; BEGIN;" : "BEGIN;");
+    }
+    chassis_buf_append_str(&script, remote ? "SET LOCAL synchronous_commit = off;" : "");
     write_deletion(r, &script);
     sql_batch_write_postponements(&r->batch, sql_now_ms(), &script);
     chassis_buf_append_str(&script, relaxed ? "COMMIT; PRAGMA synchronous = FULL" : "COMMIT");
@@ -57,16 +70,6 @@ static int write_outcome(const struct sql_relay *r, struct sql_slot *slot, struc
         sql_disconnect(slot);
     }
     return rc;
-}
-
-/* A crash brings the last deletions back, and those events are sent again. So the later ones must stay
- * too. The lock's connection has not survived a crash; one that was taken before this question will
- * not survive the next. */
-static bool has_lock(const struct sql_relay *r, struct sql_wait *wait)
-{
-    struct chassis_error why = {0};
-    return !r->keeps_order || !r->db->engine->remote ||
-           sql_script(r->lock, "SELECT 1", wait, NULL, &why) == 0;
 }
 
 int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
@@ -79,7 +82,7 @@ int sql_relay_store_outcome(struct sql_relay *r, struct sql_wait *wait, struct c
         return 0;
     }
     CHASSIS_TRY(sql_take(r->db->writers, wait, &slot, why));
-    int rc = has_lock(r, wait) ? write_outcome(r, slot, wait, why) : CHASSIS_NOT_LEADER;
+    int rc = write_outcome(r, slot, wait, why);
     sql_give(slot);
     return rc;
 }

@@ -66,9 +66,12 @@ bool sql_settled_update(struct sql_settled *s, struct sql_wait *wait)
     struct chassis_arena arena;
     const char *writers = s->writers.len != 0 ? (const char *)s->writers.data : "";
     chassis_arena_init(&arena, NULL, 0, 0);
-    int rc = sql_run(
-        wait, wait->db->engine->remote ? CHASSIS_SQL(of_postgres, writers) : CHASSIS_SQL(of_sqlite),
-        &arena, &rows, &why);
+    struct chassis_sql_query query = CHASSIS_SQL(of_postgres, writers);
+    if (!wait->db->engine->remote) {
+        query.text = of_sqlite;
+        query.n_values = 0;
+    }
+    int rc = sql_run(wait, query, &arena, &rows, &why);
     bool holds = rc == 0 ? note_answer(s, rows.cells) : s->number == 0;
     chassis_arena_fini(&arena);
     if (rc != 0 && rc != CHASSIS_CANCELLED && !s->has_failed) {

@@ -4,6 +4,8 @@ import contextlib
 import os
 import re
 import signal
+import threading
+import types
 
 import lib  # noqa: F401
 import kafka_broker
@@ -24,7 +26,7 @@ class Outbox:
     def __init__(self, running):
         self.running, self.broker = running, running.add(kafka_broker.Broker())
         self.postgres = running.add(postgres_server.Postgres(autovacuum="off"))
-        self.sql = self.postgres.sql
+        self.sql, self.port = self.postgres.sql, self.postgres.port
         self.broker.topics["orders"] = kafka_broker.Topic({})
         first = self.start(url=processes.held_address())
         for kind in "order", "late", "stray":
@@ -34,7 +36,7 @@ class Outbox:
 
     def start(self, name="shop", url=None, rules="order=orders,late=late"):
         return start(self.running, name, f"kafka://{url or self.broker.url}", f"{KEY}topics={rules}",
-                     f"--databases.main.url=postgres://drasi@127.0.0.1:{self.postgres.port}/shop",
+                     f"--databases.main.url=postgres://drasi@127.0.0.1:{self.port}/shop",
                      pgpassword=postgres_server.PASSWORD, sql=1)
 
     @staticmethod
@@ -167,6 +169,30 @@ def a_short_crash_in_a_pass_leaves_each_key_on_its_newest_event(running):
     check(last == 1496, f"the key ends on {last}")
 
 
+def a_deletion_that_waits_in_a_pooler_does_not_outlive_a_crash(running):
+    """The lock and two sessions take all connections of the pool."""
+    outbox = Outbox(running)
+    outbox.port = postgres_server.pgbouncer(running, outbox.postgres)
+    variables = outbox.postgres.environment() | {"PGPORT": str(outbox.port)}
+    pooler = types.SimpleNamespace(environment=lambda: variables)
+    outbox.store("order", 1, 400, key="g % 5")
+    first = outbox.sql("SELECT min(n) FROM draft_outbox")
+    produce, crash, sessions = outbox.broker.produce, threading.Timer(0.5, outbox.crash), []
+
+    def fill_pool(request):
+        if b"<000400>" in request.data and not sessions:
+            outbox.store("order", 1, key=1, n=first)
+            sessions.extend(running.add(postgres_server.Session(pooler, "BEGIN")) for _ in range(2))
+            crash.start()
+        return produce(request)
+    outbox.broker.produce = fill_pool
+    outbox.start()
+    wait_for("the crash", crash.finished.is_set, PATIENCE)
+    wait_for("all events", lambda: not outbox.sql("SELECT n FROM draft_outbox"), PATIENCE)
+    last = [n for n in outbox.list_stored() if n % 5 == 1][-1]
+    check(last == 396, f"the key ends on {last}")
+
+
 def numbers_that_are_used_again_are_not_overtaken(running):
     with behind_a_backlog(running) as outbox:
         outbox.sql(f"TRUNCATE draft_outbox RESTART IDENTITY; {outbox.write('order', 1)};"
@@ -235,5 +261,6 @@ main(other_events_do_not_read_the_backlog, other_events_do_not_wait_for_a_retry,
      a_late_commit_is_not_overtaken, a_row_that_a_crash_brings_back_is_not_overtaken,
      numbers_that_are_used_again_are_not_overtaken, an_instance_with_a_new_rule_frees_the_key_for_both,
      a_short_crash_in_a_pass_leaves_each_key_on_its_newest_event,
+     a_deletion_that_waits_in_a_pooler_does_not_outlive_a_crash,
      a_sequence_that_is_set_back_is_noticed, a_transaction_that_stays_open_is_logged,
      a_refused_event_without_a_key_is_tried_once, events_flow_without_the_right_to_see_locks)
