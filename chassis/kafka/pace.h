@@ -6,7 +6,7 @@
 #ifndef CHASSIS_KAFKA_PACE_H
 #define CHASSIS_KAFKA_PACE_H
 
-#include <librdkafka/rdkafka.h>
+#include "kafka/connection.h"
 
 void kafka_pace_connections(rd_kafka_conf_t *conf);
 

@@ -100,18 +100,22 @@ static void rewind_source(struct kafka_fetcher *f, struct kafka_source *source, 
     pthread_mutex_unlock(&g->mutex);
 }
 
-/* The monitor has connections of its own, so it may reach a leader that the member does not. */
+/* The monitor has connections of its own, so it may reach a leader that the member does not.
+ * Aborted transactions give no record, but each answer tells the member's client the end. */
 static void note_starving(const struct kafka_fetcher *f, struct kafka_source *source,
                           uint64_t now_ns)
 {
     const struct kafka_group *g = f->group;
-    int64_t next = get_next(f, source);
-    if (source->has_more || next != source->awaited || source->fed_ns == 0 ||
+    int64_t next = get_next(f, source), first = 0, end = 0;
+    (void)rd_kafka_get_watermark_offsets(f->rk, g->topic, source->partition, &first, &end);
+    if (source->has_more || next != source->awaited || end != source->fetched_end ||
+        source->fed_ns == 0 ||
         next >= kafka_monitor_get_end(g->monitor, g->topic, source->partition)) {
         source->fed_ns = now_ns;
     }
     source->is_starved = now_ns > source->fed_ns + STARVED_MS * CHASSIS_NS_PER_MS;
     source->awaited = next;
+    source->fetched_end = end;
 }
 
 void kafka_fetcher_check(struct kafka_fetcher *f, uint64_t now_ns)

@@ -15,13 +15,13 @@
 struct kafka_source {
     int32_t partition;
     rd_kafka_queue_t *queue;
-    int64_t committed;           /* the offset of the last commit that was sent; -1 = none */
-    bool has_more;               /* the last batch has ended before the queue did */
-    uint64_t resume_ns;          /* not 0: the partition is paused, and its queue is not read */
-    bool is_damaged;             /* at its next offset */
-    size_t n_taken, taken_bytes; /* since the library's thread was last woken */
-    int64_t awaited;             /* the next offset, at the last check */
-    uint64_t fed_ns;             /* when it last did not wait for a record that Kafka has */
+    int64_t committed;            /* the offset of the last commit that was sent; -1 = none */
+    bool has_more;                /* the last batch has ended before the queue did */
+    uint64_t resume_ns;           /* not 0: the partition is paused, and its queue is not read */
+    bool is_damaged;              /* at its next offset */
+    size_t n_taken, taken_bytes;  /* since the library's thread was last woken */
+    int64_t awaited, fetched_end; /* the next offset and the end, at the last check */
+    uint64_t fed_ns;              /* when it last did not wait for a record that Kafka has */
     bool is_starved;
     struct kafka_probe probe;
     struct kafka_lag lag;

@@ -6,7 +6,9 @@ import socket
 import lib  # noqa: F401
 import kafka_broker
 from couriers import KEY, PATIENCE, Courier
+from debezium import crc32c, sized
 from e2e import check, main, processes, run, wait_for
+from kafka_broker import pack
 
 FILL_FREED = "glibc.malloc.tcache_count=0:glibc.malloc.perturb=165"  # so that a use of it is noticed
 
@@ -211,7 +213,7 @@ def a_lost_membership_fails_the_check_until_it_is_back(running):
         coordinator.__dict__.pop("heartbeat", None)
         coordinator.changed.wait_for(lambda: not is_out, PATIENCE)
     coordinator.after_join = rejoin
-    coordinator.heartbeat = lambda _: kafka_broker.pack("h", kafka_broker.UNKNOWN_MEMBER)
+    coordinator.heartbeat = lambda _: pack("h", kafka_broker.UNKNOWN_MEMBER)
     shop.reports("subscriptions", "has lost its coordinator or its membership")
     with coordinator.changed:
         is_out.clear()
@@ -240,6 +242,26 @@ def a_leader_that_answers_but_does_not_deliver_is_named(running):
         leader.changed.notify_all()
     shop.event(data=b"3")
     shop.wait_healthy()
+
+
+def aborted_transactions_are_no_silence(running):
+    """Each request for records finds one more marker. A member sends a heartbeat each second."""
+    shop, coordinator = prepare(running)
+    leader, topic = coordinator.cluster[0], coordinator.topics["orders"]
+    check_delivery(shop.start(PATIENCE))
+    fetch, record = leader.fetch, sized(bytes(3) + sized(bytes(4)) + sized(bytes(6)) + bytes(1))
+    body = pack("hiqqqhiA", 0x30, 0, 0, 0, 99, 0, -1, [record])  # transactional, and a control batch
+
+    def abort(request):
+        leader.changed.wait_for(lambda: False, 0.1)
+        marker = pack("qB", topic.high, pack("ibI", 0, 2, crc32c(body)) + body)
+        topic.batches.append((topic.high, topic.high + 1, 0, marker))
+        topic.high += 1
+        return fetch(request)
+    leader.fetch = abort
+    heartbeats = count_requests(coordinator, "heartbeat")
+    wait_for("20 heartbeats", lambda: len(heartbeats) >= 20, PATIENCE)
+    check("subscriptions" not in shop.problems(), shop.problems())
 
 
 def count_requests(broker, name):
@@ -274,4 +296,5 @@ main(a_client_without_an_answer_is_replaced, a_late_answer_costs_no_rebalance,
      a_silent_leader_is_forgotten_with_its_partition, an_outage_ends_when_the_leader_answers,
      a_mute_coordinator_is_named_also_without_the_topic, an_address_that_drops_packets_is_named,
      a_lost_membership_fails_the_check_until_it_is_back, forbidden_dead_letters_do_not_hurry_the_monitor,
-     a_leader_that_answers_but_does_not_deliver_is_named, it_stops_while_it_waits_for_the_answer)
+     a_leader_that_answers_but_does_not_deliver_is_named, aborted_transactions_are_no_silence,
+     it_stops_while_it_waits_for_the_answer)
