@@ -138,6 +138,27 @@ struct disk_plan space_plan(struct chassis_consensus *n)
     return space_plan_disk(&facts);
 }
 
+/* A checkpoint is about as large as the store's data. It must not use up the reserve that accepted
+ * commands need. A longer log is the lesser harm. */
+int space_check_checkpoint(struct chassis_consensus *n, uint64_t kept_bytes,
+                           uint64_t *ret_lacking_bytes, struct chassis_error *err)
+{
+    struct chassis_store_space space;
+    uint64_t free_bytes;
+    if (n->store->ops->space(n->store, &space) != 0 ||
+        n->disk->ops->space(n->disk, n->directory, &free_bytes) != 0 ||
+        free_bytes >= space.used_bytes + kept_bytes) {
+        return 0;
+    }
+    *ret_lacking_bytes = space.used_bytes + kept_bytes - free_bytes;
+    return chassis_error_set(
+        err, CHASSIS_NO_SPACE,
+        "'%s' has %llu bytes free, a checkpoint takes up to %llu and %llu must "
+        "stay free (see raft.reserve)",
+        n->directory, (unsigned long long)free_bytes, (unsigned long long)space.used_bytes,
+        (unsigned long long)kept_bytes);
+}
+
 uint64_t chassis_consensus_checkpoint_lacks(struct chassis_consensus *n)
 {
     return n->checkpoint_lacked;

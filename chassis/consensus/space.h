@@ -52,6 +52,9 @@ enum space_result {
 uint64_t space_room(const struct chassis_consensus *n);
 /* The plan for the last measurement and the node's present state. */
 struct disk_plan space_plan(struct chassis_consensus *n);
+/* On a worker: measures whether a checkpoint would leave `kept_bytes` free. */
+int space_check_checkpoint(struct chassis_consensus *n, uint64_t kept_bytes,
+                           uint64_t *ret_lacking_bytes, struct chassis_error *err);
 /* Whether the disk is low, or the store has shrunk since the last checkpoint. A rebuild from that
  * checkpoint would need the store's former room, which other data may take. */
 bool space_wants_checkpoint(const struct chassis_consensus *n);

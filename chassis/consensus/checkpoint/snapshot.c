@@ -188,26 +188,6 @@ static void on_written(struct chassis_task *task)
     job_end(n);
 }
 
-/* A checkpoint is about as large as the store's data. It must not use up the reserve that accepted
- * commands need. A longer log is the lesser harm. */
-static int check_room(struct chassis_consensus *n, struct snapshot_job *job)
-{
-    struct chassis_store_space space;
-    uint64_t free_bytes, kept_bytes = job->kept_bytes;
-    if (n->store->ops->space(n->store, &space) != 0 ||
-        n->disk->ops->space(n->disk, n->directory, &free_bytes) != 0 ||
-        free_bytes >= space.used_bytes + kept_bytes) {
-        return 0;
-    }
-    job->lacking_bytes = space.used_bytes + kept_bytes - free_bytes;
-    return chassis_error_set(
-        &job->err, CHASSIS_NO_SPACE,
-        "'%s' has %llu bytes free, a checkpoint takes up to %llu and %llu must "
-        "stay free (see raft.reserve)",
-        n->directory, (unsigned long long)free_bytes, (unsigned long long)space.used_bytes,
-        (unsigned long long)kept_bytes);
-}
-
 /* The members may have changed since the job began. The header must show them as of its index. */
 static int read_configuration(struct chassis_consensus *n, struct chassis_txn *txn,
                               struct snapshot_job *job)
@@ -234,7 +214,7 @@ static void write_run(struct chassis_task *task)
     struct chassis_consensus *n = job->n;
     struct chassis_txn *txn;
     uint64_t newest;
-    job->status = check_room(n, job);
+    job->status = space_check_checkpoint(n, job->kept_bytes, &job->lacking_bytes, &job->err);
     if (job->status == 0) {
         job->status = chassis_store_begin(n->store, false, &txn, &job->err);
     }
