@@ -107,8 +107,7 @@ static int producer_start(struct cat_backend *backend, struct chassis_error *err
     if (pthread_create(&backend->answers, NULL, take_answers, backend) != 0) {
         close_connection(backend, backend->writing);
         backend->producer = NULL;
-        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "no thread for the answers of '%s'",
-                                 backend->options->url);
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "no thread for the answers of Kafka");
     }
     return 0;
 }

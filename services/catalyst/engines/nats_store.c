@@ -235,6 +235,17 @@ static int64_t now_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
+/* A long list is cut, so that the cause fits. Its passwords go first: half of one would not be found. */
+static void describe_failure(natsStatus status, const char *urls, struct chassis_error *err)
+{
+    struct chassis_buf redacted = {0};
+    char shown[200];
+    chassis_config_redact(chassis_view_str(urls), &redacted);
+    snprintf(shown, sizeof shown, "%.*s", CHASSIS_VIEW_ARG(chassis_buf_view(&redacted)));
+    chassis_buf_fini(&redacted);
+    cat_nats_failed(status, err, "connect to", shown);
+}
+
 int cat_nats_ready(struct connection *c, struct chassis_error *err)
 {
     if (c->js != NULL && !natsConnection_IsClosed(c->nats)) {
@@ -254,7 +265,7 @@ int cat_nats_ready(struct connection *c, struct chassis_error *err)
             if (status == NATS_OK) {
                 return 0;
             }
-            cat_nats_failed(status, &c->err, "connect to", c->backend->options->url);
+            describe_failure(status, c->backend->options->url, &c->err);
             if (strstr(c->err.text, "issuer certificate") != NULL ||
                 strstr(c->err.text, "signed certificate") != NULL) { /* OpenSSL's words */
                 chassis_error_wrap(&c->err, "name the authority in catalyst.engines.nats.tls.ca");

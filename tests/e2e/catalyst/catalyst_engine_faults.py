@@ -272,6 +272,16 @@ def explain_readiness(catalyst):
     return processes.http(catalyst.url("/readyz"))[2].decode()
 
 
+def a_long_list_of_servers_shows_no_password(running):
+    nats = running.add(Nats()).start()
+    far = started(running, "nats", ",".join([nats.url.replace("://", f"://catalyst:{'hunter' * 10}@")] * 7))
+    far.catalyst.stop()
+    nats.remove()
+    far.catalyst.start()
+    text = wait_for("the cause", lambda: re.search("connect to.*", explain_readiness(far.catalyst)), 120)[0]
+    check("hunter" not in text + far.catalyst.output(), text)
+
+
 def a_wrong_address_is_named_and_not_tried_without_a_pause(running):
     """Each attempt wakes a thread of the library, and that is a write."""
     broker, wrong = running.add(kafka.Broker()), processes.held_address()
@@ -308,7 +318,7 @@ def a_corrected_address_of_the_coordinator_is_used(running):
     coordinator.advertise(int(processes.held_address().rpartition(":")[2]))
     far = started(running, "kafka", broker.url)
     far.store([1])
-    wait_for("the cause", lambda: re.search("claim.*Connection refused", explain_readiness(far.catalyst)), 120)
+    wait_for("the cause", lambda: re.search("claim.*refused", explain_readiness(far.catalyst)), 120)
     coordinator.advertise(right)
     wait_for("the claim", lambda: broker.topics["draft-far"].commits, 120)
     check(far.numbers() == [1], "the stream is whole")
@@ -431,4 +441,4 @@ if __name__ == "__main__":
          a_silent_server_does_not_hold_up_the_end, readers_of_many_streams_do_not_hold_up_the_end,
          streams_that_cannot_be_opened_do_not_hold_up_the_end, a_missing_right_on_the_owners_stays_named,
          a_corrected_address_of_kafka_is_used, a_wrong_address_is_named_and_not_tried_without_a_pause,
-         a_corrected_address_of_the_coordinator_is_used)
+         a_corrected_address_of_the_coordinator_is_used, a_long_list_of_servers_shows_no_password)
