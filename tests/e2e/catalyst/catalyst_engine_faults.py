@@ -300,6 +300,18 @@ def a_corrected_address_of_kafka_is_used(running):
     far.store([1])
     right, wrong = broker.server_address[1], processes.held_address()
     broker.advertise(int(wrong.rpartition(":")[2]))
+    wait_for("the failure", lambda: f"{wrong} failed" in far.catalyst.output(), 120)
+    broker.advertise(right)
+    far.store([2])
+    check(far.numbers() == [1, 2], "events are stored and read without a restart")
+
+
+def a_stream_that_cannot_be_opened_is_named_with_the_cause(running):
+    broker = running.add(kafka.Broker())
+    far = started(running, "kafka", broker.url)
+    far.store([1])
+    right, wrong = broker.server_address[1], processes.held_address()
+    broker.advertise(int(wrong.rpartition(":")[2]))
     far.catalyst.stop()  # or a client might keep the right address
     far.catalyst.start()
     wait_for("the cause", lambda: re.search(f"not open.*{wrong}", explain_readiness(far.catalyst)), 120)
@@ -441,4 +453,5 @@ if __name__ == "__main__":
          a_silent_server_does_not_hold_up_the_end, readers_of_many_streams_do_not_hold_up_the_end,
          streams_that_cannot_be_opened_do_not_hold_up_the_end, a_missing_right_on_the_owners_stays_named,
          a_corrected_address_of_kafka_is_used, a_wrong_address_is_named_and_not_tried_without_a_pause,
-         a_corrected_address_of_the_coordinator_is_used, a_long_list_of_servers_shows_no_password)
+         a_corrected_address_of_the_coordinator_is_used, a_long_list_of_servers_shows_no_password,
+         a_stream_that_cannot_be_opened_is_named_with_the_cause)
