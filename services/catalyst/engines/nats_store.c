@@ -238,6 +238,14 @@ static int64_t now_ms(void)
 /* A long list is cut, so that the cause fits. Its passwords go first: half of one would not be found. */
 static void describe_failure(natsStatus status, const char *urls, struct chassis_error *err)
 {
+    const char *cause = nats_GetLastError(NULL);
+    /* The library quotes the port, and that may be the first part of a password. */
+    if (cause != NULL && strstr(cause, "invalid port") != NULL && strchr(urls, '@') != NULL) {
+        chassis_error_set(err, status_from_nats(status),
+                          "catalyst.engines.nats.url has an invalid port, or a password with a "
+                          "comma or a space, which needs catalyst.engines.nats.password-secret");
+        return;
+    }
     struct chassis_buf redacted = {0};
     char shown[200];
     chassis_config_redact(chassis_view_str(urls), &redacted);

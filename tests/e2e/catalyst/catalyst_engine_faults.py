@@ -282,6 +282,16 @@ def a_long_list_of_servers_shows_no_password(running):
     check("hunter" not in text + far.catalyst.output(), text)
 
 
+def a_password_that_splits_the_list_is_not_shown(running):
+    nats = running.add(Nats()).start()
+    for separator in ", ":
+        url = nats.url.replace("://", f"://catalyst:hunter{separator}hunter@")
+        catalyst = running.service("catalyst", [f"--catalyst.engines.nats.url={url}"])
+        refused = dctl(catalyst.address, "--timeout=60s", "streams", "create", "far", "--backend", "nats")
+        text = refused.err + explain_readiness(catalyst) + catalyst.output()
+        check("hunter" not in text and "a comma or a space" in text, text)
+
+
 def a_wrong_address_is_named_and_not_tried_without_a_pause(running):
     """Each attempt wakes a thread of the library, and that is a write."""
     broker, wrong = running.add(kafka.Broker()), processes.held_address()
@@ -454,4 +464,5 @@ if __name__ == "__main__":
          streams_that_cannot_be_opened_do_not_hold_up_the_end, a_missing_right_on_the_owners_stays_named,
          a_corrected_address_of_kafka_is_used, a_wrong_address_is_named_and_not_tried_without_a_pause,
          a_corrected_address_of_the_coordinator_is_used, a_long_list_of_servers_shows_no_password,
-         a_stream_that_cannot_be_opened_is_named_with_the_cause)
+         a_stream_that_cannot_be_opened_is_named_with_the_cause,
+         a_password_that_splits_the_list_is_not_shown)
