@@ -309,8 +309,12 @@ def a_corrected_address_of_kafka_is_used(running):
     far = started(running, "kafka", broker.url)
     far.store([1])
     right, wrong = broker.server_address[1], processes.held_address()
-    broker.advertise(int(wrong.rpartition(":")[2]))
-    wait_for("the failure", lambda: f"{wrong} failed" in far.catalyst.output(), 120)
+
+    def has_failed():
+        """A client may connect again without asking for the addresses, so it keeps the right one."""
+        broker.advertise(int(wrong.rpartition(":")[2]))
+        return f"{wrong} failed" in far.catalyst.output()
+    wait_for("the failure", has_failed, 120, 1)
     broker.advertise(right)
     far.store([2])
     check(far.numbers() == [1, 2], "events are stored and read without a restart")
