@@ -6,6 +6,7 @@
 
 #include <ctype.h>
 
+#include "base/assert.h"
 #include "base/view.h"
 #include "proto/schema.h"
 
@@ -151,6 +152,11 @@ static struct chassis_view find_member(const char *line)
     return chassis_view(begin, (size_t)(end - begin));
 }
 
+static bool is_c23_keyword(const char *name)
+{
+    return codegen_has_word(" alignas alignof constexpr nullptr thread_local typeof_unqual ", name);
+}
+
 static const char *clash_condition(struct codegen *g, const char *name)
 {
     if (codegen_may_be_macro(name)) {
@@ -159,6 +165,11 @@ static const char *clash_condition(struct codegen *g, const char *name)
     if (codegen_has_word(" co_await co_return co_yield concept consteval constinit requires ",
                          name)) {
         return "defined(__cplusplus) && __cplusplus > 201703L";
+    }
+    if (is_c23_keyword(name)) {
+        return codegen_is_newer_keyword(name)
+                   ? "defined(__cplusplus) || __STDC_VERSION__ > 201710L"
+                   : "!defined(__cplusplus) && __STDC_VERSION__ > 201710L";
     }
     return "defined(__cplusplus)";
 }
@@ -174,7 +185,8 @@ static void guard_members(struct code *c)
         struct chassis_view member = find_member(line);
         const char *name = chassis_arena_text(arena, member);
         const char *rest = (const char *)member.data + member.len;
-        if (member.len != 0 && (codegen_may_be_macro(name) || codegen_is_newer_keyword(name))) {
+        if (member.len != 0 && (codegen_may_be_macro(name) || codegen_is_newer_keyword(name) ||
+                                is_c23_keyword(name))) {
             chassis_buf_printf(&out, "#if %s\n%.*s_%s\n#else\n%s\n#endif\n",
                                clash_condition(c->g, name), (int)(rest - line), line, rest, line);
         } else {
@@ -184,6 +196,40 @@ static void guard_members(struct code *c)
     }
     c->text = chassis_arena_strndup(arena, out.data, out.len);
     chassis_buf_fini(&out);
+}
+
+/* Makes the __INIT macros zero the whole union of a oneof, because protobuf-c frees what it finds
+ * there. From GCC 15 on, {0} sets only the first member; before C23, {} is an extension. */
+static void zero_oneofs(struct code *c)
+{
+    static const char first_only[] = "_NOT_SET, {0}";
+    if (strstr(c->text, first_only) == NULL) {
+        return;
+    }
+    struct chassis_buf out = {0};
+    chassis_buf_append_str(&out, "#if defined(__GNUC__) && __GNUC__ >= 15\n"
+                                 "#define CHASSIS_EMPTY_ONEOF_ {}\n#else\n"
+                                 "#define CHASSIS_EMPTY_ONEOF_ {0}\n#endif\n");
+    const char *at = c->text;
+    for (const char *found; (found = strstr(at, first_only)) != NULL;) {
+        chassis_buf_printf(&out, "%.*s_NOT_SET, CHASSIS_EMPTY_ONEOF_", (int)(found - at), at);
+        at = found + strlen(first_only);
+    }
+    chassis_buf_append_str(&out, at);
+    c->text = chassis_arena_strndup(&c->g->arena, out.data, out.len);
+    chassis_buf_fini(&out);
+}
+
+/* Gives the member its suffix in the descriptor too. The macro follows the one #include, because
+ * the system's headers use these keywords. */
+static void rename_in_source(struct code *c, const char *member)
+{
+    const char *include = strstr(c->text, "#include");
+    CHASSIS_ASSERT(include != NULL);
+    const char *rest = include + strcspn(include, "\n");
+    c->text = chassis_arena_printf(
+        &c->g->arena, "%.*s\n#if %s\n#undef %s\n#define %s %s_\n#endif%s", (int)(rest - c->text),
+        c->text, clash_condition(c->g, member), member, member, member, rest);
 }
 
 /* ---- files ---- */
@@ -199,6 +245,8 @@ static int complete_message(struct code *c, const struct codegen_type *type)
         const char *member = codegen_lower_name(c->g, field->name);
         if (codegen_may_be_macro(member)) { /* the descriptor has the member's plain name */
             c->text = chassis_arena_printf(&c->g->arena, "#undef %s\n%s", member, c->text);
+        } else if (is_c23_keyword(member)) {
+            rename_in_source(c, member);
         }
     }
     int rc = restore_names(c, type);
@@ -219,6 +267,7 @@ int codegen_complete_message_code(struct codegen *g, const char *name, char **te
     struct code c = {g, *text, err};
     if (name[strlen(name) - 1] == 'h') {
         guard_members(&c);
+        zero_oneofs(&c);
     }
     for (const struct codegen_type *t = g->types; t < g->types + g->n_types; t++) {
         bool here = t->message != NULL && is_source_of(name, t->file->name);

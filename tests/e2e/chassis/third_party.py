@@ -14,6 +14,7 @@ from project import FAST_LINKER
 
 PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(third LANGUAGES C)
+set(CMAKE_C_STANDARD 23)
 find_package(chassis REQUIRED)
 """
 PROTO3 = 'syntax = "proto3";\n'
@@ -209,7 +210,9 @@ message M {
   string base = 1; string base64 = 2; string linux = 3; repeated string rows = 4; int32 n_rows = 5;
   oneof kind { int32 restrict = 6; int32 errno = 7 [deprecated = true]; }
   int32 kind_case = 8; bool export = 9; oneof test { TestCase one = 10; }
+  bool thread_local = 11; repeated string nullptr = 12; int32 typeof_unqual = 13;
 }
+message Wide { oneof v { bool flag = 1; bytes data = 2; } }
 message Link { string to = 1 [(buf.validate.field).string = {uri: true, max_len: 3}]; }
 message Page { map<string, Link> links = 1; }
 message Value { oneof v { string text = 1; int64 number = 3; } }
@@ -270,11 +273,26 @@ def check_names(folder, service):
           f"JSON and REST have the contract's names: {got}")
     includes = [f"-I{path}" for path in (folder / "build/odd_proto.gen", *folder.glob("build/*-imports/*"),
                                          f"{os.environ['DRAFT_BUILD']}/include/chassis/wkt")]
-    for dialect, members in (("-xc -std=c17", "m->errno + *m->linux"),
+    for dialect, members in (("-xc -std=c17", "m->errno + *m->linux + m->thread_local + m->typeof_unqual"),
+                             ("-xc -std=c2x", "m->thread_local_ + **m->nullptr_ + m->typeof_unqual_"),
                              ("-xc++ -include errno.h", "m->errno_ + m->export_")):
         done = run(["cc", *dialect.split(), "-fsyntax-only", *includes, "-"],
                    stdin=f"#include <odd.pb-c.h>\nint f(Odd__M *m) {{ return {members}; }}")
         check(done.code == 0, f"{dialect}: {members} {done.err if done.code else ''}")
+    check_empty_oneof(folder, includes)
+
+
+def check_empty_oneof(folder, includes):
+    """protobuf-c frees what it finds there when it unpacks a member."""
+    source = """#include <odd.pb-c.h>
+#include <string.h>
+const ProtobufCMessageDescriptor odd__wide__descriptor;
+static void init(Odd__Wide *m) { static const Odd__Wide empty = ODD__WIDE__INIT; *m = empty; }
+void (*volatile call)(Odd__Wide *) = init;
+int main(void) { Odd__Wide m; memset(&m, 255, sizeof m); call(&m); return m.data.data != NULL; }"""
+    for standard in "-std=c17", "-std=c2x":
+        done = run(["cc", "-xc", standard, "-O2", "-o", folder / "wide", *includes, "-"], stdin=source)
+        check(done.code == 0 and run([folder / "wide"]).code == 0, f"{standard}: all is zero {done.err}")
 
 
 def check_batch(odd, service, limit):
