@@ -15,7 +15,8 @@ package_build() {
     cp -a "$root"/{LICENSE,NOTICE,debian} "$copy"
     ln -s "$root"/{CMakeLists.txt,chassis,cmake,docs,examples,monitoring,proto,services,tools} "$copy"
     say "building the packages (log: ${log#"$root"/})"
-    (cd "$copy" && CMAKE_C_COMPILER_LAUNCHER=ccache DRAFT_RAFT_ROOT=$(raft_prefix) \
+    # Debian's own compiler and CMake build its packages, whatever comes first in the PATH.
+    (cd "$copy" && PATH=/usr/bin:$PATH CMAKE_C_COMPILER_LAUNCHER=ccache DRAFT_RAFT_ROOT=$(raft_prefix) \
         dpkg-buildpackage --build=binary --no-sign --no-pre-clean --jobs="$jobs" \
         "--build-profiles=pkg.draft.unpacked-raft${DRAFT_LLHTTP:+,pkg.draft.unpacked-llhttp}") >"$log" 2>&1 || {
         tail -n 25 "$log" | cut -c 1-300 >&2
@@ -52,7 +53,7 @@ previous_packages() {
     mkdir -p "$source/debs"
     git archive "$commit" | tar -x -C "$source" || die "$commit is not in the history: run git fetch --unshallow"
     [ "$no_install" = 0 ] || options=(--no-install)
-    DRAFT_LIBRAFT=$(raft_prefix) "$source/dev" package "${options[@]}"
+    PATH=/usr/bin:$PATH DRAFT_LIBRAFT=$(raft_prefix) "$source/dev" package "${options[@]}"
     mv "$source"/build/package/*.deb "$source/debs"
     mv "$source/debs" "$DRAFT_PREVIOUS"
     rm -rf "$source"

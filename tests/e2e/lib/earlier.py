@@ -21,6 +21,8 @@ def build(commit, targets, home):
               "CCACHE_BASEDIR": source} if shutil.which("ccache") else {}
     # To save time: no walk through all of Abseil to find gRPC, and a build type that does not optimise.
     env = {"PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH": "3", **cached}
+    if os.path.exists("/usr/bin/cc"):  # as for its packages; before 0.10.0, GCC 15 leaves oneofs unset
+        env["CC"] = "/usr/bin/cc"
     for step in (["--preset", "release", "-DDRAFT_TESTS=OFF", "-DDRAFT_WERROR=OFF",
                   "-DCMAKE_BUILD_TYPE=None",
                   f"-DDRAFT_RAFT_ROOT={os.environ['DRAFT_LIBRAFT']}"],
