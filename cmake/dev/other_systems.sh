@@ -1,6 +1,13 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # Tests on systems and libraries that this machine does not have.
 
+# lend_node ROOT: this machine's Node.js, because Debian's is too old for the foreign clients.
+lend_node() {
+    local node
+    node=$(realpath "$(command -v node)")
+    tar -c -C "${node%/bin/node}" bin/{node,npm,npx} lib/node_modules/npm | tar -x -C "$1/usr/local"
+}
+
 # clean_debian_test SUITE [ARGUMENT]: tests/systems/stranger.sh as a normal user of that Debian, on the files that
 # git knows, as they are now. The system stays in build/systems, so a second run builds only what has changed.
 clean_debian_test() {
@@ -16,6 +23,7 @@ clean_debian_test() {
     fi
     "${git[@]}" -C "$folder/draft" fetch --quiet "$root" "$(git stash create | grep . || echo HEAD)"
     "${git[@]}" -C "$folder/draft" checkout --quiet --force FETCH_HEAD
+    [ "${2:-}" != --full ] || lend_node "$folder"
     run_script tests/systems/enter.sh "$folder" tests/systems/stranger.sh "${2:-}"
 }
 

@@ -6,6 +6,11 @@
 # A client that cannot be installed is a failure, not a skip.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+version=$(node --version)
+if [[ ! $version =~ ^v([0-9]+) ]] || ((BASH_REMATCH[1] < 26)); then
+    echo "the foreign clients need Node.js 26 or later, and the PATH has $version" >&2
+    exit 1
+fi
 if [ "$1" = --install ]; then
     versions=$(cd "$here" && printf '%s\n' package.json ./*/package.json | sed 's|^[.]/||; s|package.json$|--version|')
     exec xargs -n 1 -P 0 -- "$here/run.sh" <<<"$versions" >/dev/null
