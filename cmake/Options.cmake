@@ -10,11 +10,12 @@ set(DRAFT_DEBUG_LEVEL 2 CACHE STRING "Debug information of RelWithDebInfo: 1 has
 if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE)
     set(CMAKE_BUILD_TYPE RelWithDebInfo)
 endif()
-set(CMAKE_C_STANDARD 17)
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g${DRAFT_DEBUG_LEVEL}") # no NDEBUG: asserts stay on
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g${DRAFT_DEBUG_LEVEL} -DNDEBUG") # peers in tests
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_C_VISIBILITY_PRESET default)
 set(CMAKE_UNITY_BUILD OFF) # static functions of two files may have one name
 if(PROJECT_IS_TOP_LEVEL)
@@ -57,6 +58,9 @@ endif()
 # Stacks and C++ exceptions need unwind tables. 32-bit ARM has none by default, nor has clang 14 on s390x.
 if(CMAKE_SIZEOF_VOID_P EQUAL 4 OR NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
     add_compile_options(-funwind-tables)
+endif()
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 15)
+    add_compile_options("$<$<COMPILE_LANGUAGE:C>:-specs=${CMAKE_CURRENT_LIST_DIR}/gcc-unions.specs;-Wno-unused-command-line-argument>")
 endif()
 # Packed relocations take about 130 kB off each program. Not every architecture's linker has them.
 include(CheckLinkerFlag)

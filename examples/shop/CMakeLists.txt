@@ -1,10 +1,10 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4)
 if(DRAFT_TREE) # Draft's own build has the shop too, with more warnings
     set_source_files_properties(catalog/catalog.c billing/billing.c orders/orders.c
         PROPERTIES COMPILE_OPTIONS -Wno-missing-prototypes)
 else()
     project(shop VERSION 1.0.0 LANGUAGES C)
-    set(CMAKE_C_STANDARD 17)
+    set(CMAKE_C_STANDARD 23)
     add_compile_options(-Wall -Wextra -Wno-unused-parameter)
     find_package(chassis REQUIRED)
     enable_testing()

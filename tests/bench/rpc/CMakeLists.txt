@@ -22,7 +22,7 @@ if(CMAKE_CXX_COMPILER AND BENCH_GRPCPP_FOUND AND GRPC_CPP_PLUGIN)
         ${out}/bench.pb.cc ${out}/bench.grpc.pb.cc)
     add_dependencies(bench_peers bench_cpp_async)
     target_include_directories(bench_cpp_async PRIVATE ${out})
-    target_compile_features(bench_cpp_async PRIVATE cxx_std_17)
+    target_compile_features(bench_cpp_async PRIVATE cxx_std_23)
     target_link_libraries(bench_cpp_async PRIVATE PkgConfig::BENCH_GRPCPP protobuf
         absl_synchronization)
 endif()

@@ -1,6 +1,6 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4)
 project(hello LANGUAGES C)
-set(CMAKE_C_STANDARD 17)
+set(CMAKE_C_STANDARD 23)
 find_package(chassis REQUIRED)
 chassis_proto(TARGET key_value_api SERVICES PREFIX records
     PROTOS core/registry/key_value/v1/key_value.proto)
