@@ -1,6 +1,6 @@
 # The peers that CMake does not build. lib/peers.py copies this folder to build/deps/peers, and runs make there.
 USR := $(CURDIR)/root/usr
-LIB := $(USR)/lib/$(shell $(CC) -dumpmachine)
+LIB := $(USR)/lib/$(shell $(CC) -print-multiarch)
 GO_BUILD := CC=gcc go build -buildvcs=false -tags=libsqlite3
 TRAEFIK_VERSION := 3.7.1
 
