@@ -2,35 +2,44 @@
 # NATS, Kafka and Debezium for the tests, in build/deps/brokers. Without the tools for one of them
 # it is left out, and its tests are skipped.
 
-nats_version=v2.15.3
-nats_sum=h1:IgHIKL4DYN9mEfwtPcdM39muvXG8v9FBADQn0f4Whs0= # of the module, whose go.sum pins the others
+nats_version=v2.15.4
+nats_sum=h1:raDsEeQGONl5JugX7oBRZO2YyJdixI9cmbS6WmhU9Uo= # of the module, whose go.sum pins the others
 kafka_version=4.4.0
-kafka_sum=536107642bd48a4031128e09fbf5019ae9b60bee1f3e5ef398aa51c87e4c29b3 # of the list of the jars' sums
+kafka_sum=ccc5be845893d813962255773ea2e9a3d3f485f93584635b1cd51871fb856080 # of the list of the jars' sums
 debezium_version=3.7.1.Final
 debezium_sum=94fda574faf564e22c8d999c50fea2ae00bb724ce2785189335d6c59bfc48be3 # likewise
 cloudevents_version=4.0.1 # Java's SDK
 cloudevents_sum=d053d1c6dadfcaa626868287b2b72e30e2122737002424070e73ce5f4ac72ed9 # likewise
-spring_version=4.2.0 # Spring for Apache Kafka
-spring_sum=1c3d0ff8651d71058f0e508a3eaad01341dd1f2455d41397a2f143bdf9d731d8 # likewise
+spring_version=4.2.1 # Spring for Apache Kafka
+spring_sum=589f930aea368493a410a8560fb8263ccadc5f1a21821d7a34075f879708d909 # likewise
 
-# Since 1.21, go fetches the compiler that it needs.
 has_recent_go() {
-    [[ $(go env GOVERSION 2>/dev/null) =~ ^go1\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 21 ]
+    [[ $(go env GOVERSION 2>/dev/null) =~ ^go1\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 27 ]
+}
+
+has_recent_java() {
+    [[ $(java --version 2>/dev/null) =~ ^[a-z]+\ ([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 25 ]
+}
+
+has_recent_maven() {
+    [[ $(mvn --batch-mode --version 2>/dev/null) =~ Apache\ Maven\ ([0-9]+)\.([0-9]+) ]] &&
+        ((BASH_REMATCH[1] > 3 || (BASH_REMATCH[1] == 3 && BASH_REMATCH[2] >= 10)))
 }
 
 brokers_install() {
     if has_recent_go; then
         broker_install nats "$nats_version" "$nats_sum"
     else
-        say "the tests against NATS $nats_version are skipped: they need go 1.21 or later"
+        say "the tests against NATS $nats_version are skipped: they need go 1.27 or later"
     fi
-    if command -v mvn >/dev/null && command -v java >/dev/null; then
+    if has_recent_java && has_recent_maven; then
         broker_install kafka "$kafka_version" "$kafka_sum"
         broker_install debezium "$debezium_version" "$debezium_sum"
         broker_install cloudevents "$cloudevents_version" "$cloudevents_sum"
         broker_install spring "$spring_version" "$spring_sum"
     else
-        say "the tests against Kafka $kafka_version and Debezium are skipped: they need mvn and Java 17"
+        say "the tests against Kafka $kafka_version and Debezium are skipped:" \
+            "they need Java 25 and Maven 3.10 or later"
     fi
 }
 
@@ -81,7 +90,7 @@ debezium_print_sum() { jars_print_sum "$1"; }
 jars_fetch() {
     MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC ${MAVEN_OPTS:-}" limited mvn --batch-mode \
         --strict-checksums --file "cmake/dev/$1.pom.xml" "-D$1.version=$2" \
-        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies \
+        org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies \
         -DincludeScope=runtime "-DoutputDirectory=$3/libs" "${@:4}"
 }
 
