@@ -54,13 +54,13 @@ def post(service, path, body):
 
 
 def list_google_contracts():
-    """Returns the root, and the files with services. Two of protobuf's own tests need a newer protoc."""
+    """Returns the root, and the files with services."""
     done = run([f"{processes.SOURCE}/tests/e2e/clients/run.sh", "google/folder.mjs"], seconds=500)
     check(done.code == 0, f"the contracts are installed {done.err}")
     root = Path(done.out.strip())
     files = run(["grep", "-rl", "--include=*.proto", "^service "], cwd=root).out.split()
-    files = sorted(file for file in files if not file.startswith("google/protobuf/editions/"))
-    check(len(files) == 1059, f"{len(files)} files have services")
+    files.sort()
+    check(len(files) == 1490, f"{len(files)} files have services")
     return root, files
 
 
