@@ -1,5 +1,6 @@
 // Reads bodies of OTLP requests, one a line in base64, and prints them as a JSON list. It fails if
 // one has a field that OpenTelemetry's contracts do not know.
+// otlp-transformer 0.216 is the last with code generated from those of traces. Later ones only encode requests.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
