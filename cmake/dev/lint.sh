@@ -37,7 +37,7 @@ lint_javascript() {
     cp tests/lint/eslint.config.mjs "$work"
     mapfile -t typed < <(git ls-files '*.js' '*.mjs' ':!tests/e2e' ':!tests/lint')
     (cd "$work" && ../node_modules/.bin/eslint . &&
-        ../node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 \
+        ../node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2026 \
             --module nodenext --types node "${typed[@]}")
 }
 

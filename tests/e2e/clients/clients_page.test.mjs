@@ -32,7 +32,9 @@ function serve(request, response) {
     "@connectrpc/connect-web": esm("@connectrpc/connect-web"),
   };
   for (const part of ["wire", "wkt", "codegenv2"]) imports[`@bufbuild/protobuf/${part}`] = esm("@bufbuild/protobuf", `${part}/index`);
-  for (const part of ["protocol", "protocol-connect", "protocol-grpc-web"]) imports[`@connectrpc/connect/${part}`] = esm("@connectrpc/connect", `${part}/index`);
+  for (const part of ["protocol", "protocol-connect", "protocol-connect-websocket", "protocol-grpc-web"]) {
+    imports[`@connectrpc/connect/${part}`] = esm("@connectrpc/connect", `${part}/index`);
+  }
   if (request.url.endsWith(".js")) {
     response.setHeader("content-type", "text/javascript").end(readFileSync(`.${normalize(request.url)}`));
   } else {

@@ -9,7 +9,7 @@ import { createFileRegistry, equals, fromBinary, fromJson, toJson } from "@bufbu
 import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 import Ajv from "ajv/dist/2020.js";
 import openapiTS, { astToString } from "openapi-typescript";
-import ts from "typescript";
+import ts from "typescript"; // 5, because openapi-typescript works with no later one
 
 import { service, source } from "./servers.mjs";
 

@@ -18,7 +18,8 @@ let keys, provider;
 
 async function rotate() {
   const kinds = ['RS256', 'ES256', 'ES384', 'ES512', 'EdDSA'];
-  keys = await Promise.all(kinds.map(async alg => exportJWK((await generateKeyPair(alg)).privateKey)));
+  const pairs = await Promise.all(kinds.map(alg => generateKeyPair(alg, { extractable: true })));
+  keys = await Promise.all(pairs.map(pair => exportJWK(pair.privateKey)));
   provider = new Provider(url, {
     jwks: { keys },
     clients: ['shop', 'api://draco'].map(id => ({
