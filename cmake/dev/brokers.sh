@@ -6,8 +6,8 @@ nats_version=v2.15.4
 nats_sum=h1:raDsEeQGONl5JugX7oBRZO2YyJdixI9cmbS6WmhU9Uo= # of the module, whose go.sum pins the others
 kafka_version=4.4.0
 kafka_sum=ccc5be845893d813962255773ea2e9a3d3f485f93584635b1cd51871fb856080 # of the list of the jars' sums
-debezium_version=3.7.1.Final
-debezium_sum=94fda574faf564e22c8d999c50fea2ae00bb724ce2785189335d6c59bfc48be3 # likewise
+debezium_version=3.8.0.Final
+debezium_sum=b53bb53f33eaff5f84d0894a361cd25b650ea6fcec3e3a62bca1d44fd4fedadd # likewise
 cloudevents_version=4.0.1 # Java's SDK
 cloudevents_sum=d053d1c6dadfcaa626868287b2b72e30e2122737002424070e73ce5f4ac72ed9 # likewise
 spring_version=4.2.1 # Spring for Apache Kafka
