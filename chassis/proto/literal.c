@@ -209,7 +209,7 @@ __attribute__((weak)) void *
 asan_find_in_fake_stack(void *stack, const void *address, void **begin,
                         void **end) __asm__("__asan_addr_is_in_fake_stack");
 
-bool chassis_is_local_(const void *object)
+bool chassis_is_local_(void *object)
 {
     return dead_stack_below(object).size != 0 ||
            (asan_get_fake_stack != NULL &&

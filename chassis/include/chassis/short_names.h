@@ -107,7 +107,8 @@ extern "C" {
 void *chassis_literal_(ProtobufCMessage *message);
 void *chassis_complete_(ProtobufCMessage *message);
 void *chassis_outlive_deeply_(const ProtobufCMessage *message);
-bool chassis_is_local_(const void *object); /* whether it lies on the stack of this thread */
+/* Whether it lies on the stack of this thread. GCC would take const to mean that it is read. */
+bool chassis_is_local_(void *object);
 void chassis_mark_set_(ProtobufCMessage *message, const void *member, const char *name);
 struct chassis_block_arena_ *chassis_begin_block_(void);
 void chassis_end_block_(struct chassis_block_arena_ **block);

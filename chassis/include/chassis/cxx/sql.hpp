@@ -3,7 +3,7 @@
 #ifndef CHASSIS_CXX_SQL_HPP
 #define CHASSIS_CXX_SQL_HPP
 
-extern "C" bool chassis_is_local_(const void *object);
+extern "C" bool chassis_is_local_(void *object);
 
 extern "C++" {
 #include <string>
