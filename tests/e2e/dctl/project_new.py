@@ -2,6 +2,7 @@
 """A project of dctl new builds, passes its tests and answers at the entry port without an edit."""
 import json
 import os
+import re
 import threading
 
 import lib  # noqa: F401
@@ -49,7 +50,8 @@ def try_out(running, programs, linker=None):
 
 def passes_its_tests(project, n):
     done = run(["ctest", "--test-dir", "build", "--output-on-failure"], cwd=project.folder, seconds=200)
-    check(f"0 tests failed out of {n}" in done.out, "its tests pass" if done.code == 0 else done.out)
+    check(re.search(f"100% tests passed.* out of {n}\n", done.out),
+          "its tests pass" if done.code == 0 else done.out)
     check("warning:" not in project.output(), "the compiler has no warning")
 
 
