@@ -62,6 +62,8 @@ endif()
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 15)
     add_compile_options("$<$<COMPILE_LANGUAGE:C>:-specs=${CMAKE_CURRENT_LIST_DIR}/gcc-unions.specs;-Wno-unused-command-line-argument>")
 endif()
+# Debian's gcc does this by default, and others do not. A crash record names the program by its build id.
+add_link_options(-Wl,--build-id,--as-needed,--hash-style=gnu)
 # Packed relocations take about 130 kB off each program. Not every architecture's linker has them.
 include(CheckLinkerFlag)
 check_linker_flag(C "-Wl,--fatal-warnings,-z,pack-relative-relocs" DRAFT_HAS_RELR)
