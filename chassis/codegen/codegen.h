@@ -38,6 +38,7 @@ struct codegen {
 struct codegen_method {
     const char *name;     /* "Speak" */
     const char *member;   /* "speak": in the struct of handlers */
+    const char *keyword;  /* of C23; `member` is then a macro that adds a suffix. Else NULL */
     const char *symbol;   /* "echo_speak" */
     const char *request;  /* "Examples__Echo__V1__SpeakRequest" */
     const char *response; /* likewise */
@@ -88,10 +89,16 @@ const char *codegen_snake(struct codegen *g, const char *name);
 bool codegen_has_word(const char *words, const char *word);
 /* Whether protoc-gen-c appends an underscore to a field of this name. */
 bool codegen_is_escaped_keyword(const char *name);
+/* Returns the name of the member that protoc-gen-c makes for a field. */
+const char *codegen_derive_member(struct codegen *g, const char *field);
 /* Whether it is a keyword of C++ that protoc-gen-c does not know. */
 bool codegen_is_newer_keyword(const char *name);
 /* Whether it is a macro with some options of the compiler, or after some header of the system. */
 bool codegen_may_be_macro(const char *name);
+/* Whether C23 has made it a keyword, and protoc-gen-c does not know that. */
+bool codegen_is_c23_keyword(const char *name);
+/* For a name of those three kinds, the condition of an #if under which it needs a suffix. */
+const char *codegen_clash_condition(struct codegen *g, const char *name);
 void codegen_file_init(struct codegen *g, const Google__Protobuf__FileDescriptorProto *proto,
                        struct codegen_file *ret_file);
 const Google__Protobuf__FileDescriptorProto *codegen_find_file(const struct codegen *g,

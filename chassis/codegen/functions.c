@@ -69,7 +69,7 @@ static void write_stream_thunk(const struct codegen_service *s, const struct cod
         "{\n"
         "    struct chassis_error err;\n"
         "    chassis_error_clear(&err);\n"
-        "    int rc = CHASSIS_CATCH(&err, ((const struct %s_functions *)functions)->%s(\n"
+        "    int rc = CHASSIS_CATCH(&err, (((const struct %s_functions *)functions)->%s)(\n"
         "        call, (const %s *)request, &err));\n"
         "    chassis_call_end(call, rc, NULL, &err);\n"
         "}\n",
@@ -88,7 +88,7 @@ static void write_thunk(const struct codegen_service *s, const struct codegen_me
         "    struct chassis_error err;\n"
         "    %s.message_init(&res.base);\n"
         "    chassis_error_clear(&err);\n"
-        "    int rc = CHASSIS_CATCH(&err, ((const struct %s_functions *)functions)->%s(\n"
+        "    int rc = CHASSIS_CATCH(&err, (((const struct %s_functions *)functions)->%s)(\n"
         "        call, (const %s *)request, &res, &err));\n"
         "    chassis_call_end(call, rc, &res, &err);\n"
         "}\n",

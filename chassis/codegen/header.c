@@ -3,14 +3,24 @@
 
 #include <ctype.h>
 
-static void handlers(const struct codegen_service *s, struct chassis_buf *out)
+/* Frees the names of members that are macros or keywords in some dialects. In the others, programs
+ * use those members as they are. */
+static void guard_members(struct codegen *g, const struct codegen_service *s,
+                          struct chassis_buf *out)
 {
-    /* These are macros only with GNU extensions. Without those, such a member is in use. */
-    for (size_t i = 0; i < s->n_methods; i++) {
-        if (codegen_has_word(" linux unix ", s->methods[i].member)) {
-            chassis_buf_printf(out, "#undef %s\n", s->methods[i].member);
+    for (const struct codegen_method *m = s->methods; m < s->methods + s->n_methods; m++) {
+        if (codegen_has_word(" linux unix ", m->member)) {
+            chassis_buf_printf(out, "#undef %s\n", m->member);
+        } else if (m->keyword != NULL) {
+            chassis_buf_printf(out, "#if %s\n#define %s %s_\n#else\n#define %s %s\n#endif\n",
+                               codegen_clash_condition(g, m->keyword), m->member, m->keyword,
+                               m->member, m->keyword);
         }
     }
+}
+
+static void handlers(const struct codegen_service *s, struct chassis_buf *out)
+{
     chassis_buf_printf(
         out,
         "/* Handlers that end their calls themselves; most services fill in the struct of "
@@ -327,6 +337,7 @@ void codegen_header(struct codegen *g, const struct codegen_file *file, struct c
     for (size_t i = 0; i < file->n_services; i++) {
         const struct codegen_service *s = &file->services[i];
         chassis_buf_printf(out, "\n/* --- %s --- */\n\n", s->full_name);
+        guard_members(g, s, out);
         handlers(s, out);
         for (size_t m = 0; m < s->n_methods; m++) {
             method(s, &s->methods[m], out);

@@ -152,28 +152,6 @@ static struct chassis_view find_member(const char *line)
     return chassis_view(begin, (size_t)(end - begin));
 }
 
-static bool is_c23_keyword(const char *name)
-{
-    return codegen_has_word(" alignas alignof constexpr nullptr thread_local typeof_unqual ", name);
-}
-
-static const char *clash_condition(struct codegen *g, const char *name)
-{
-    if (codegen_may_be_macro(name)) {
-        return chassis_arena_printf(&g->arena, "defined(%s)", name);
-    }
-    if (codegen_has_word(" co_await co_return co_yield concept consteval constinit requires ",
-                         name)) {
-        return "defined(__cplusplus) && __cplusplus > 201703L";
-    }
-    if (is_c23_keyword(name)) {
-        return codegen_is_newer_keyword(name)
-                   ? "defined(__cplusplus) || __STDC_VERSION__ > 201710L"
-                   : "!defined(__cplusplus) && __STDC_VERSION__ > 201710L";
-    }
-    return "defined(__cplusplus)";
-}
-
 /* Gives members such as `linux` and `export` a suffix only where they cannot be compiled. Programs
  * in which they can be compiled use the plain name. */
 static void guard_members(struct code *c)
@@ -186,9 +164,10 @@ static void guard_members(struct code *c)
         const char *name = chassis_arena_text(arena, member);
         const char *rest = (const char *)member.data + member.len;
         if (member.len != 0 && (codegen_may_be_macro(name) || codegen_is_newer_keyword(name) ||
-                                is_c23_keyword(name))) {
+                                codegen_is_c23_keyword(name))) {
             chassis_buf_printf(&out, "#if %s\n%.*s_%s\n#else\n%s\n#endif\n",
-                               clash_condition(c->g, name), (int)(rest - line), line, rest, line);
+                               codegen_clash_condition(c->g, name), (int)(rest - line), line, rest,
+                               line);
         } else {
             chassis_buf_printf(&out, "%s\n", line);
         }
@@ -229,7 +208,7 @@ static void rename_in_source(struct code *c, const char *member)
     const char *rest = include + strcspn(include, "\n");
     c->text = chassis_arena_printf(
         &c->g->arena, "%.*s\n#if %s\n#undef %s\n#define %s %s_\n#endif%s", (int)(rest - c->text),
-        c->text, clash_condition(c->g, member), member, member, member, rest);
+        c->text, codegen_clash_condition(c->g, member), member, member, member, rest);
 }
 
 /* ---- files ---- */
@@ -242,10 +221,10 @@ static int complete_message(struct code *c, const struct codegen_type *type)
         if (rc != 0) {
             return rc;
         }
-        const char *member = codegen_lower_name(c->g, field->name);
+        const char *member = codegen_derive_member(c->g, field->name);
         if (codegen_may_be_macro(member)) { /* the descriptor has the member's plain name */
             c->text = chassis_arena_printf(&c->g->arena, "#undef %s\n%s", member, c->text);
-        } else if (is_c23_keyword(member)) {
+        } else if (codegen_is_c23_keyword(member)) {
             rename_in_source(c, member);
         }
     }

@@ -1,8 +1,6 @@
 /* The request that protoc-gen-c gets: protoc's own, without what it cannot or need not compile. */
 #include "contract.h"
 
-#include <ctype.h>
-
 typedef Google__Protobuf__DescriptorProto message_proto;
 typedef Google__Protobuf__FileDescriptorProto file_proto;
 
@@ -14,17 +12,6 @@ static void *duplicate(struct codegen *g, const void *from, size_t len)
 }
 
 /* ---- names that clash in the struct of a message ---- */
-
-/* Returns the name of the member that protoc-gen-c makes for a field. */
-static const char *derive_member(struct codegen *g, const char *field)
-{
-    char *lower = chassis_arena_strdup(&g->arena, field);
-    for (char *p = lower; *p != '\0'; p++) {
-        *p = (char)tolower((unsigned char)*p);
-    }
-    return codegen_is_escaped_keyword(lower) ? chassis_arena_printf(&g->arena, "%s_", lower)
-                                             : lower;
-}
 
 /* Returns how the name of a field's count or presence flag begins; NULL if it has neither. */
 static const char *quantifier_prefix(const struct codegen_type *type, const field_proto *field)
@@ -76,7 +63,7 @@ static void reserve_members(struct codegen *g, const struct codegen_type *type,
     for (size_t i = 0; i < m->n_field; i++) {
         const char *prefix = quantifier_prefix(type, m->field[i]);
         if (prefix != NULL) {
-            chassis_buf_printf(taken, "%s%s ", prefix, derive_member(g, m->field[i]->name));
+            chassis_buf_printf(taken, "%s%s ", prefix, codegen_derive_member(g, m->field[i]->name));
         }
     }
 }
@@ -90,10 +77,10 @@ static void rename_fields(struct codegen *g, const struct codegen_type *type, me
     m->field = duplicate(g, m->field, m->n_field * sizeof(void *));
     for (size_t i = 0; i < m->n_field; i++) {
         field_proto *field = m->field[i] = duplicate(g, m->field[i], sizeof *field);
-        while (codegen_has_word((const char *)taken.data, derive_member(g, field->name))) {
+        while (codegen_has_word((const char *)taken.data, codegen_derive_member(g, field->name))) {
             field->name = chassis_arena_printf(&g->arena, "%s_", field->name);
         }
-        chassis_buf_printf(&taken, "%s ", derive_member(g, field->name));
+        chassis_buf_printf(&taken, "%s ", codegen_derive_member(g, field->name));
     }
     chassis_buf_fini(&taken);
 }

@@ -115,12 +115,44 @@ bool codegen_is_escaped_keyword(const char *name)
     return codegen_has_word(c_keywords, name) || codegen_has_word(cxx_keywords, name);
 }
 
+const char *codegen_derive_member(struct codegen *g, const char *field)
+{
+    char *lower = chassis_arena_strdup(&g->arena, field);
+    for (char *p = lower; *p != '\0'; p++) {
+        *p = (char)tolower((unsigned char)*p);
+    }
+    return codegen_is_escaped_keyword(lower) ? chassis_arena_printf(&g->arena, "%s_", lower)
+                                             : lower;
+}
+
 bool codegen_is_newer_keyword(const char *name)
 {
     return codegen_has_word(
         " alignas alignof co_await co_return co_yield concept consteval constexpr"
         " constinit decltype export noexcept nullptr requires thread_local ",
         name);
+}
+
+bool codegen_is_c23_keyword(const char *name)
+{
+    return codegen_has_word(" alignas alignof constexpr nullptr thread_local typeof_unqual ", name);
+}
+
+const char *codegen_clash_condition(struct codegen *g, const char *name)
+{
+    if (codegen_may_be_macro(name)) {
+        return chassis_arena_printf(&g->arena, "defined(%s)", name);
+    }
+    if (codegen_has_word(" co_await co_return co_yield concept consteval constinit requires ",
+                         name)) {
+        return "defined(__cplusplus) && __cplusplus > 201703L";
+    }
+    if (codegen_is_c23_keyword(name)) {
+        return codegen_is_newer_keyword(name)
+                   ? "defined(__cplusplus) || __STDC_VERSION__ > 201710L"
+                   : "!defined(__cplusplus) && __STDC_VERSION__ > 201710L";
+    }
+    return "defined(__cplusplus)";
 }
 
 bool codegen_may_be_macro(const char *name)
@@ -199,7 +231,11 @@ static void separate_members(struct codegen *g, struct codegen_service *s)
             m->member = chassis_arena_printf(&g->arena, "%s_", m->member);
         }
         chassis_buf_printf(&taken, "%s ", m->member);
-        if (codegen_has_word(cxx_keywords, m->member) || codegen_is_newer_keyword(m->member)) {
+        if (codegen_is_c23_keyword(m->member)) {
+            m->keyword = m->member;
+            m->member = chassis_arena_printf(&g->arena, "CHASSIS_MEMBER_%s", m->keyword);
+        } else if (codegen_has_word(cxx_keywords, m->member) ||
+                   codegen_is_newer_keyword(m->member)) {
             m->member = chassis_arena_printf(&g->arena, "CHASSIS_MEMBER(%s)", m->member);
         }
     }

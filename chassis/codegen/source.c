@@ -64,7 +64,8 @@ static void thunk(const struct codegen_service *s, const struct codegen_method *
                            "}\n",
                            m->member, what, m->member, what);
     } else {
-        chassis_buf_printf(out, "    h->%s%s(call, (const %s *)request);\n}\n", m->member,
+        /* The parentheses keep a macro such as unreachable() from replacing the member. */
+        chassis_buf_printf(out, "    (h->%s%s)(call, (const %s *)request);\n}\n", m->member,
                            streams_in(m) ? ".message" : "", m->request);
     }
 }

@@ -211,6 +211,7 @@ message M {
   oneof kind { int32 restrict = 6; int32 errno = 7 [deprecated = true]; }
   int32 kind_case = 8; bool export = 9; oneof test { TestCase one = 10; }
   bool thread_local = 11; repeated string nullptr = 12; int32 typeof_unqual = 13;
+  bool constExpr = 14;
 }
 message Wide { oneof v { bool flag = 1; bytes data = 2; } }
 message Link { string to = 1 [(buf.validate.field).string = {uri: true, max_len: 3}]; }
@@ -231,6 +232,8 @@ service Odd {
   rpc GetURL(M) returns (M); rpc GetUrl(M) returns (M);
   rpc Handlers(M) returns (M); rpc Service(M) returns (M);
   rpc Bindings(M) returns (M); rpc Bool(M) returns (M); rpc Unix(M) returns (M);
+  rpc ThreadLocal(M) returns (M); rpc Constexpr(stream M) returns (M); rpc TypeofUnqual(M) returns (M);
+  rpc Unreachable(M) returns (M);
   rpc Visit(Page) returns (M);
   rpc Count(Batch) returns (M);
 }"""
@@ -279,7 +282,19 @@ def check_names(folder, service):
         done = run(["cc", *dialect.split(), "-fsyntax-only", *includes, "-"],
                    stdin=f"#include <odd.pb-c.h>\nint f(Odd__M *m) {{ return {members}; }}")
         check(done.code == 0, f"{dialect}: {members} {done.err if done.code else ''}")
+    check_keywords_as_methods(includes)
     check_empty_oneof(folder, includes)
+
+
+def check_keywords_as_methods(includes):
+    includes = [*includes, f"-I{os.environ['DRAFT_SOURCE']}/chassis/include",
+                f"-I{os.environ['DRAFT_BUILD']}/include"]
+    for dialect, members in (("-xc -std=c17", "h->thread_local && h->constexpr.end && h->typeof_unqual"),
+                             ("-xc -std=c2x", "h->thread_local_ && h->constexpr_.end && h->typeof_unqual_"),
+                             ("-xc++", "h->thread_local_ && h->constexpr_.end && h->typeof_unqual")):
+        done = run(["cc", *dialect.split(), "-fsyntax-only", *includes, "-"],
+                   stdin=f"#include <odd.chassis.h>\nint f(struct odd_handlers *h) {{ return {members}; }}")
+        check(done.code == 0, f"{dialect}: {members} {done.err if done.code else ''}")
 
 
 def check_empty_oneof(folder, includes):
