@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/spelling.h"
 #include "config/entry.h"
+#include "config/redact.h"
 #include "config/warnings.h"
 
 void chassis_config_problem(struct chassis_config *config, const char *format, ...)
@@ -108,7 +109,7 @@ const char *chassis_config_shown(struct chassis_config *config, const char *text
     if (strchr(text, '@') == NULL) {
         return text;
     }
-    chassis_config_redact(chassis_view_str(text), &shown);
+    config_redact_value(chassis_view_str(text), &shown);
     text = chassis_arena_strndup(&config->arena, shown.data, shown.len);
     chassis_buf_fini(&shown);
     return text;

@@ -7,11 +7,16 @@
 
 #include "base/host_port.h"
 
+static bool is_one_of(uint8_t byte, const char *bytes)
+{
+    return byte != 0 && strchr(bytes, byte) != NULL;
+}
+
 /* Bytes before the first of `stops`. */
 static size_t span(struct chassis_view text, const char *stops)
 {
     size_t len = 0;
-    while (len < text.len && (text.data[len] == 0 || strchr(stops, text.data[len]) == NULL)) {
+    while (len < text.len && !is_one_of(text.data[len], stops)) {
         len++;
     }
     return len;
@@ -31,13 +36,13 @@ static bool begins_with_name_and_colon(struct chassis_view text)
 }
 
 /* Bytes up to the URL's last '@'. A password may hold any character unescaped, so it cannot be
- * distinguished from a port or a path. The URL ends at white space or at the next URL of a list. */
-static size_t user_len(struct chassis_view text)
+ * distinguished from a port or a path. The URL ends at one of `ends` or at the next URL of a list. */
+static size_t user_len(struct chassis_view text, const char *ends)
 {
     size_t user = 0;
-    for (size_t i = 0, len = span(text, " \t\n"); i < len; i++) {
-        if (text.data[i] == ',' &&
-            begins_with_scheme(chassis_view(text.data + i + 1, len - i - 1))) {
+    for (size_t i = 0; i < text.len && !is_one_of(text.data[i], ends); i++) {
+        if (is_one_of(text.data[i], ", \t\n") &&
+            begins_with_scheme(chassis_view(text.data + i + 1, text.len - i - 1))) {
             break;
         }
         user = text.data[i] == '@' ? i : user;
@@ -45,13 +50,26 @@ static size_t user_len(struct chassis_view text)
     return user;
 }
 
-void chassis_config_redact(struct chassis_view text, struct chassis_buf *out)
+/* Appends `text` with stars for each user. White space ends a URL, unless the URL stands in quotes
+ * or the text has `only_urls`. */
+static void hide_users(struct chassis_view text, bool only_urls, struct chassis_buf *out)
 {
+    const char *quoted_ends = NULL; /* within quotes that begin with a URL */
     for (size_t i = 0; i < text.len;) {
         struct chassis_view rest = chassis_view(text.data + i, text.len - i);
         bool scheme = i >= 3 && memcmp(rest.data - 3, "://", 3) == 0;
         bool word = i == 0 || strchr(" \t\n,=\"'", rest.data[-1]) != NULL;
-        size_t user = scheme || (word && begins_with_name_and_colon(rest)) ? user_len(rest) : 0;
+        if (i != 0 && quoted_ends != NULL && is_one_of(rest.data[-1], quoted_ends)) {
+            quoted_ends = NULL;
+        } else if (i != 0 && is_one_of(rest.data[-1], "'\"") && begins_with_scheme(rest)) {
+            quoted_ends = rest.data[-1] == '"' ? "\"\n" : "'\n";
+        }
+        size_t user = 0;
+        if (scheme || (word && begins_with_name_and_colon(rest))) {
+            user = user_len(rest, only_urls ? "" : " \t\n");
+            size_t quoted = quoted_ends != NULL ? user_len(rest, quoted_ends) : 0;
+            user = quoted > user ? quoted : user;
+        }
         if (user != 0) {
             chassis_buf_append_str(out, "***");
             i += user;
@@ -59,6 +77,16 @@ void chassis_config_redact(struct chassis_view text, struct chassis_buf *out)
             chassis_buf_append_byte(out, text.data[i++]);
         }
     }
+}
+
+void chassis_config_redact(struct chassis_view text, struct chassis_buf *out)
+{
+    hide_users(text, false, out);
+}
+
+void config_redact_value(struct chassis_view value, struct chassis_buf *out)
+{
+    hide_users(value, memmem(value.data, span(value, " \t\n"), "://", 3) != NULL, out);
 }
 
 void chassis_config_redact_error(struct chassis_error *err)

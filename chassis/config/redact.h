@@ -1,5 +1,4 @@
-/* URLs of other systems, as logs and viewers get them. Many receivers of webhooks have their key in
- * the path or the query, so chassis_config_redact does not hide enough of those.
+/* URLs of other systems, as logs and viewers get them, where chassis_config_redact does not hide enough.
  *
  * Threads: any.
  */
@@ -8,8 +7,11 @@
 
 #include <chassis/buf.h>
 
-/* Appends the scheme, host and port of `url`. Three stars stand for a path or query that it has. Text
- * that is no URL is appended as three stars. */
+/* As chassis_config_redact, for the whole value of a key. If its first word has a URL, the value is no
+ * sentence, and a password in it may have spaces. */
+void config_redact_value(struct chassis_view value, struct chassis_buf *out);
+/* Appends the scheme, host and port of `url`. Three stars stand for a path or query that it has, since
+ * many receivers of webhooks have their key there. Text that is no URL is appended as three stars. */
 void config_redact_to_origin(struct chassis_view url, struct chassis_buf *out);
 /* True for what that function makes of a URL with a path or a query. */
 bool config_redact_hides_path(struct chassis_view url);

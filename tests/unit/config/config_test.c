@@ -385,6 +385,13 @@ static void passwords_in_urls_are_shown_nowhere(void **state)
         {"http://me:a/secret@host/x", "http://***@host/x"},
         {"http://me:a,secret@host/x", "http://***@host/x"},
         {"connect to 'tls://me:sec@ret@host:1': refused", "connect to 'tls://***@host:1': refused"},
+        {"connect to 'tls://me:a secret@host:1': refused",
+         "connect to 'tls://***@host:1': refused"},
+        {"'nats://a:b@h1,nats://c:a secret@h2'", "'nats://***@h1,nats://***@h2'"},
+        {"\"tls://me:it's secret@host\"", "\"tls://***@host\""},
+        {"'tls://me:it'secret@host'", "'tls://***@host'"},
+        {"'http://host' refused me@host", "'http://host' refused me@host"},
+        {"http://host refused me@host", "http://host refused me@host"},
         {"a@host:1,b@host:2", "a@host:1,b@host:2"},
         {"http://[::1]:80/", "http://[::1]:80/"},
     };
@@ -411,6 +418,25 @@ static void passwords_in_urls_are_shown_nowhere(void **state)
     assert_string_equal(err.text, "connect to 'nats://***@h:1': refused");
     load("service.port: nats://me:secret@h\n", ENV(), ARGS("nats://me:secret@h"));
     expect_problem("'nats://***@h' is not a whole number");
+    assert_lacks(problems.data, "secret");
+}
+
+static void a_value_hides_a_password_with_spaces(void **state)
+{
+    struct chassis_buf *out = test_buf();
+    expect_ok(load("raft.peers: [x, 'nats://me:a secret@h:1']\n"
+                   "repositories.m.path: 'nats://a:a secret@h:2, nats://b:b secret@h:3'\n",
+                   ENV("DRAFT_RAFT_NODE_ID=note: ask me@h"), ARGS("--service.name=me")));
+    chassis_config_print(config, out);
+    chassis_config_each(config, see, out);
+    assert_lacks(out->data, "secret");
+    assert_contains(out->data, "nats://***@h:1");
+    assert_contains(out->data, "nats://***@h:2, nats://***@h:3");
+    assert_contains(out->data, "note: ask me@h");
+    expect_ok(load("service.name: me\n", ENV("DRAFT_RAFT_PEERS=nats://me:a,secret@h:1,x"), ARGS()));
+    chassis_config_print(config, out);
+    assert_lacks(out->data, "secret");
+    load("service.port: nats://me:a secret@h\n", ENV(), ARGS("nats://me:a secret@h"));
     assert_lacks(problems.data, "secret");
 }
 
@@ -499,6 +525,7 @@ int main(void)
         cmocka_unit_test(a_variable_stays_text_and_is_warned_of),
         cmocka_unit_test(what_is_printed_loads_again_and_keeps_secrets),
         cmocka_unit_test(passwords_in_urls_are_shown_nowhere),
+        cmocka_unit_test(a_value_hides_a_password_with_spaces),
         cmocka_unit_test(a_file_is_read_however_it_was_saved),
         cmocka_unit_test(words_may_be_written_in_any_case),
         cmocka_unit_test(a_config_yaml_of_another_service_is_refused),
