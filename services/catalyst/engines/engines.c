@@ -86,6 +86,10 @@ static struct cat_engine_plugin_options configured(unsigned i)
 static const char *mistake_in(const struct cat_engine_plugin_options *o)
 {
     const struct cat_engine_login *l = &o->login;
+    /* Only Kafka has a mechanism. Its library would take the login for a host, and log it. */
+    if (l->mechanism != NULL && o->url != NULL && strchr(o->url, '@') != NULL) {
+        return "url must have no user or password: set user and password-secret";
+    }
     if ((l->certificate == NULL) != (l->key == NULL)) {
         return "tls.certificate and tls.key belong together";
     }

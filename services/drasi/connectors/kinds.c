@@ -180,7 +180,7 @@ static const char *url(struct drs_value *v)
 static const char *address(struct drs_value *v)
 {
     struct host_port parsed;
-    bool good = strchr(text_of(v), '/') == NULL && host_port_parse(text_of(v), &parsed);
+    bool good = strpbrk(text_of(v), "/@") == NULL && host_port_parse(text_of(v), &parsed);
     return good ? NULL : "host:port";
 }
 

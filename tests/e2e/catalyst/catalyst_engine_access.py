@@ -8,7 +8,7 @@ import lib  # noqa: F401
 import kafka_broker as kafka
 import nats_server
 from certificates import Authority
-from e2e import actors_pb, check, client, dctl, events_pb, main, processes, wait_for
+from e2e import actors_pb, check, client, dctl, events_pb, main, processes, run, wait_for
 from nats_server import Nats
 from streams import ids, wait_for_stream
 
@@ -213,6 +213,13 @@ def a_password_of_nats_may_have_any_character(running):
     check(done.code == 0, f"quotes and backslashes stay text: {done.err}")
 
 
+def a_login_in_the_url_of_kafka_is_refused(running):
+    done = run([f"{processes.BIN}/catalyst", "--check-config",
+                "--catalyst.engines.kafka.url=tls://me:hunter2@127.0.0.1:1"], cwd=running.directory("empty"))
+    check(done.code == 2 and "password-secret" in done.err, f"the cure is named: {done.err}")
+    check("hunter2" not in done.out + done.err, "the password is not")
+
+
 def kafka_takes_tls_and_a_login_and_logs_as_catalyst_does(running):
     authority, context = Authority(running.directory("tls")), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*authority.issue("kafka", "IP:127.0.0.1", "DNS:localhost", "DNS:127.0.0.1"))
@@ -259,4 +266,5 @@ if __name__ == "__main__":
          an_old_stream_is_claimed_and_keeps_its_description, a_stream_that_is_away_is_named_in_readyz,
          streams_on_a_cluster_have_three_replicas, a_topic_has_three_replicas_or_a_warning,
          nats_takes_tls_and_a_login, a_password_of_nats_may_have_any_character,
-         kafka_takes_tls_and_a_login_and_logs_as_catalyst_does, an_idle_reader_of_kafka_fetches_little_ahead)
+         a_login_in_the_url_of_kafka_is_refused, kafka_takes_tls_and_a_login_and_logs_as_catalyst_does,
+         an_idle_reader_of_kafka_fetches_little_ahead)

@@ -72,6 +72,8 @@ def wrong_properties(running):
             ("sources", "Debezium", {"stream": "s"}, "needs 'keys'"),
             ("sources", "Debezium", {"stream": "s", "keys": {"t": "id"}}, "{orders: [id]}"),
             ("sources", "Debezium", {"brokers": ["a,b:1"], "topics": ["t"]}, "host:port"),
+            ("sources", "Debezium", {"brokers": ["u:hunter2@127.0.0.1:1"], "topics": ["t"]}, "host:port"),
+            ("reactions", "Grpc", {"address": "u:hunter2@127.0.0.1:1"}, "host:port"),
             ("sources", "MQTT", {"topics": ["a/#/b"], "label": "L"}, "topic filters"),
             ("sources", "MQTT", {"topics": ["a/{b"], "label": "L"}, "topic filters"),
             ("sources", "Query", {"query": "none", "label": "L"}, "needs the ContinuousQuery 'none'"),
