@@ -143,15 +143,16 @@ void judge_rules(struct judge *j)
     }
     if (j->facts->rules_are_lax) {
         judge_add(
-            j, (struct survey_finding){
-                   .id = "rules-not-strict",
-                   .text = "The access rules are not strict",
-                   .reason =
-                       "any service can use Drasi's queries and Push sources and write "
-                       "records of machines, and a device can publish into the streams of services",
-                   .address = "#/access",
-                   .advice =
-                       "Grant what your services need (see 'Strict rules' in the guide on access "
-                       "rules), then run dctl access bind " ACCESS_STRICT_ROLE " anyone."});
+            j,
+            (struct survey_finding){
+                .id = "rules-not-strict",
+                .text = "The access rules are not strict",
+                .reason =
+                    "any service can use Drasi's queries and Push sources and write "
+                    "records of machines, and a device can publish into the streams of services",
+                .address = "#/access",
+                .advice = "Grant what your services need (see \"Strict rules\" in "
+                          "docs/reference/access.md), then run dctl access bind " ACCESS_STRICT_ROLE
+                          " anyone."});
     }
 }

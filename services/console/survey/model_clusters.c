@@ -160,7 +160,7 @@ static void judge_cluster(struct judge *j, const struct survey_cluster *c)
                       .address = "#/cluster",
                       .command = judge_cluster_command(j, c),
                       .advice = "Bring a majority of its nodes back. If they are lost, see "
-                                "--recover in the manual's page on recovery."});
+                                "\"A lost majority\" in docs/guide/recovery.md."});
     }
 }
 
