@@ -1,7 +1,7 @@
 chassis_module(NAME broker LAYER 4
     SOURCES catalyst.c convert.c data.c engines.c filters.c kafka.c kafka/settings.c kafka/validate.c
         metrics.c publish.c publisher.c received.c subscription.c tracing.c
-    DEPS base log metrics os auth proto rpc LIBS draft_proto_events draft_proto_actors)
+    DEPS base log config metrics os auth proto rpc LIBS draft_proto_events draft_proto_actors)
 
 # The rules of the engine for Kafka, which need no librdkafka.
 add_library(draft_broker_kafka_rules STATIC kafka/filters.c kafka/lag.c kafka/losses.c kafka/record.c

@@ -9,6 +9,7 @@
 #include "broker/metrics.h"
 #include "os/os.h"
 #include "rpc/client/cluster.h"
+#include "config/redact.h"
 
 enum { TOKEN_ATTEMPTS = 4 }; /* about a second */
 
@@ -63,7 +64,8 @@ int chassis_broker_target(const char *url, char *out, size_t size, struct chassi
         char address[HOST_SIZE];
         if (!host_port_endpoint(chassis_view(p, len), address)) {
             return chassis_error_set(err, CHASSIS_CONFIG,
-                                     "brokers.catalyst.url '%s': must be http://host:port", url);
+                                     "brokers.catalyst.url '%s': must be http://host:port",
+                                     config_quote_value(url).text);
         }
         if (n + strlen(address) + 2 > size) {
             return chassis_error_set(err, CHASSIS_CONFIG,

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "config/entry.h"
 #include "config/man.h"
+#include "config/redact.h"
 
 /* The value as written, or the zero of its type if unset. A secret is shown as ***. */
 static const char *shown(const struct config_entry *entry)
@@ -28,34 +29,6 @@ static const char *shown(const struct config_entry *entry)
     CHASSIS_PANIC("configuration key '%s' of unknown type", entry->name);
 }
 
-static void print_item(const char *text, struct chassis_buf *out)
-{
-    struct chassis_buf item = {0};
-    chassis_yaml_emit_text(text, &item);
-    /* In a flow sequence ':' and brackets mean more than elsewhere: quote these. */
-    bool plain = item.data[0] != '"' && strpbrk((char *)item.data, ":()<>=@ ") != NULL;
-    chassis_buf_printf(out, "%s%s%s", plain ? "\"" : "", (char *)item.data, plain ? "\"" : "");
-    chassis_buf_fini(&item);
-}
-
-/* Splits the text that is shown, because a comma in a password has split the value's items. */
-static void print_list(const struct config_entry *entry, struct chassis_buf *out)
-{
-    struct chassis_arena arena;
-    struct config_value value = {0};
-    char why[256];
-    chassis_arena_init(&arena, NULL, 0, 0);
-    bool parsed = chassis_config_value_parse(&arena, entry->key, shown(entry), &value, why);
-    CHASSIS_ASSERT(parsed);
-    chassis_buf_append_str(out, "[");
-    for (size_t i = 0; i < value.is.list.n; i++) {
-        chassis_buf_append_str(out, i != 0 ? ", " : "");
-        print_item(value.is.list.items[i], out);
-    }
-    chassis_buf_append_str(out, "]");
-    chassis_arena_fini(&arena);
-}
-
 static void print_value(const struct config_entry *entry, struct chassis_buf *out)
 {
     const char *text = shown(entry);
@@ -68,7 +41,23 @@ static void print_value(const struct config_entry *entry, struct chassis_buf *ou
         }
         return;
     case CHASSIS_CONFIG_LIST:
-        print_list(entry, out);
+        chassis_buf_append_str(out, "[");
+        if (strcmp(text, "***") == 0) {
+            chassis_yaml_emit_text(text, out);
+        } else {
+            for (size_t i = 0; i < entry->value.is.list.n; i++) {
+                struct chassis_buf item = {0}, url = {0};
+                config_redact_value(chassis_view_str(entry->value.is.list.items[i]), &url);
+                chassis_yaml_emit_text((const char *)url.data, &item);
+                /* In a flow sequence ':' and brackets mean more than elsewhere: quote these. */
+                bool plain = item.data[0] != '"' && strpbrk((char *)item.data, ":()<>=@ ") != NULL;
+                chassis_buf_printf(out, "%s%s%s%s", i != 0 ? ", " : "", plain ? "\"" : "",
+                                   (char *)item.data, plain ? "\"" : "");
+                chassis_buf_fini(&item);
+                chassis_buf_fini(&url);
+            }
+        }
+        chassis_buf_append_str(out, "]");
         return;
     case CHASSIS_CONFIG_BOOL:
     case CHASSIS_CONFIG_INT:

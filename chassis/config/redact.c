@@ -1,6 +1,7 @@
 /* URLs as they may be shown: without their user information (RFC 3986, 3.2.1). */
 #include "config/redact.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include <chassis/config.h>
@@ -50,9 +51,22 @@ static size_t user_len(struct chassis_view text, const char *ends)
     return user;
 }
 
-/* Appends `text` with stars for each user. White space ends a URL, unless the URL stands in quotes
- * or the text has `only_urls`. */
-static void hide_users(struct chassis_view text, bool only_urls, struct chassis_buf *out)
+/* Whether `text` begins with name:x, where x is no port. */
+static bool begins_with_login(struct chassis_view text)
+{
+    size_t colon = span(text, "[:@/, \t\n"), end = colon + 1;
+    if (colon == text.len || text.data[colon] != ':' || begins_with_scheme(text)) {
+        return false;
+    }
+    while (end < text.len && is_one_of(text.data[end], "0123456789")) {
+        end++;
+    }
+    return end < text.len && !is_one_of(text.data[end], end == colon + 1 ? " " : "/?#, \t\n");
+}
+
+/* Appends `text` with stars for each user. White space ends a URL, unless the URL stands in quotes,
+ * or begins with a login and the text `is_value`. */
+static void hide_users(struct chassis_view text, bool is_value, struct chassis_buf *out)
 {
     const char *quoted_ends = NULL; /* within quotes that begin with a URL */
     for (size_t i = 0; i < text.len;) {
@@ -66,8 +80,9 @@ static void hide_users(struct chassis_view text, bool only_urls, struct chassis_
         }
         size_t user = 0;
         if (scheme || (word && begins_with_name_and_colon(rest))) {
-            user = user_len(rest, only_urls ? "" : " \t\n");
-            size_t quoted = quoted_ends != NULL ? user_len(rest, quoted_ends) : 0;
+            bool has_spaces = is_value && (scheme || i == 0) && begins_with_login(rest);
+            size_t quoted = scheme && quoted_ends != NULL ? user_len(rest, quoted_ends) : 0;
+            user = user_len(rest, has_spaces ? "" : " \t\n");
             user = quoted > user ? quoted : user;
         }
         if (user != 0) {
@@ -86,7 +101,30 @@ void chassis_config_redact(struct chassis_view text, struct chassis_buf *out)
 
 void config_redact_value(struct chassis_view value, struct chassis_buf *out)
 {
-    hide_users(value, memmem(value.data, span(value, " \t\n"), "://", 3) != NULL, out);
+    hide_users(value, true, out);
+}
+
+struct config_quote config_quote_value(const char *value)
+{
+    struct config_quote quote;
+    struct chassis_buf shown = {0};
+    config_redact_value(chassis_view_str(value), &shown);
+    snprintf(quote.text, sizeof quote.text, "%.*s", CHASSIS_VIEW_ARG(chassis_buf_view(&shown)));
+    chassis_buf_fini(&shown);
+    return quote;
+}
+
+bool config_has_comma_in_password(const char *list)
+{
+    const char *end = list + strlen(list);
+    for (const char *at = list; (at = strstr(at, "://")) != NULL; at += 3) {
+        struct chassis_view rest = chassis_view(at + 3, (size_t)(end - at - 3));
+        if (begins_with_login(rest) && span(rest, ",") < span(rest, "@") &&
+            user_len(rest, "") != 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void chassis_config_redact_error(struct chassis_error *err)

@@ -8,6 +8,7 @@
 #include "base/amount.h"
 #include "base/assert.h"
 #include "config/entry.h"
+#include "config/redact.h"
 
 static bool why(char ret_why[256], const char *text)
 {
@@ -117,6 +118,9 @@ static bool parse_list(struct chassis_arena *arena, const char *text,
     if (text[blank] == '\0') {
         *ret_list = (struct chassis_config_list){0};
         return true;
+    }
+    if (config_has_comma_in_password(text)) {
+        return why(ret_why, "a list, which a comma in a password would split: write it as %2C");
     }
     for (const char *p = text; p != NULL; p = strchr(p, ',')) {
         p += n++ != 0;

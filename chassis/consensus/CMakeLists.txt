@@ -13,5 +13,5 @@ chassis_module(NAME consensus LAYER 4
         peers/transport_inbound.c peers/transport_tcp.c
         recovery/convert.c recovery/proof.c recovery/recover.c recovery/restore.c recovery/staging.c
         recovery/survivor.c recovery/verify.c
-    DEPS base log metrics os loop store journal proto auth net rpc
+    DEPS base log config metrics os loop store journal proto auth net rpc
     LIBS draft::raft)

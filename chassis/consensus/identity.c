@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/host_port.h"
 #include "base/prng.h"
+#include "config/redact.h"
 
 static const char identity_magic[] = "DRFTNODE";
 enum { IDENTITY_FORMAT = 4, IDENTITY_FORMAT_ENTERED = 5 };
@@ -24,13 +25,14 @@ int identity_member(const char *text, struct chassis_consensus_member *ret_membe
     if (name_len >= sizeof ret_member->name ||
         (at != NULL && strlen(at + 1) >= sizeof ret_member->address)) {
         return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "member '%s' is too long (name: 63 bytes, address: %d)", text,
-                                 CHASSIS_CONSENSUS_ADDRESS_MAX - 1);
+                                 "member '%s' is too long (name: 63 bytes, address: %d)",
+                                 config_quote_value(text).text, CHASSIS_CONSENSUS_ADDRESS_MAX - 1);
     }
     if (name_len == 0 || !host_port_split(chassis_view_str(at + 1), &address) ||
         !address.has_port || address.host[0] == '\0') {
         return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "member '%s' is not of the form name@host:port", text);
+                                 "member '%s' is not of the form name@host:port",
+                                 config_quote_value(text).text);
     }
     memcpy(ret_member->name, text, name_len);
     snprintf(ret_member->address, sizeof ret_member->address, "%s", at + 1);

@@ -2,13 +2,15 @@
  * node that the cluster reports as lost. */
 #include "platform/registry_impl.h"
 #include "rpc/client/failover.h"
+#include "config/redact.h"
 
 static int parse_entrypoint(const char *url, char ret_address[HOST_SIZE], struct chassis_error *err)
 {
     return host_port_endpoint(chassis_view_str(url), ret_address)
                ? 0
                : chassis_error_set(err, CHASSIS_CONFIG,
-                                   "service.entrypoint '%s': must be http://host:port", url);
+                                   "service.entrypoint '%s': must be http://host:port",
+                                   config_quote_value(url).text);
 }
 
 int blueprint_target(const char *const *entrypoints, size_t n, struct chassis_buf *out,

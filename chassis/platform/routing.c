@@ -4,6 +4,7 @@
 #include "platform/blueprint.h"
 #include "platform/local_route.h"
 #include "platform/routing_impl.h"
+#include "config/redact.h"
 
 /* False: the attempt has failed. */
 static bool use_client(struct chassis_routing *r, const char *target,
@@ -163,7 +164,7 @@ static int keep_addresses(struct chassis_routing *r, const struct chassis_routin
     CHASSIS_ASSERT(o->address != NULL || o->n_entrypoints != 0);
     if (o->address != NULL && !host_port_endpoint(chassis_view_str(o->address), r->fuses[0])) {
         return chassis_error_set(err, CHASSIS_CONFIG, "fuse.address '%s': must be http://host:port",
-                                 o->address);
+                                 config_quote_value(o->address).text);
     }
     r->n_fuses = o->address != NULL;
     return blueprint_target(o->entrypoints, o->n_entrypoints, &r->blueprint_target, err);

@@ -5,6 +5,7 @@
 #include "broker/broker.h"
 #include "platform/blueprint.h"
 #include "runtime/internal.h"
+#include "config/redact.h"
 
 /* The stores stay open for the other validators. */
 static int validate_secrets(struct chassis *c, void *data, struct chassis_error *err)
@@ -51,7 +52,7 @@ static int validate_urls(struct chassis *c, void *data, struct chassis_error *er
     }
     if (fuse.len != 0 && !host_port_endpoint(fuse, target)) {
         return chassis_error_set(err, CHASSIS_CONFIG, "fuse.address: '%s' must be http://host:port",
-                                 s->fuse_address);
+                                 config_quote_value(s->fuse_address).text);
     }
     if (catalyst == NULL) {
         return 0;

@@ -11,6 +11,7 @@
 #include "base/view.h"
 #include "consensus/identity.h"
 #include "otlp/variables.h"
+#include "config/redact.h"
 
 CONFIG_TABLE(chassis_settings_table, chassis_settings, SETTINGS_KEYS);
 
@@ -52,7 +53,8 @@ static void check_members(const struct chassis_settings *s, struct chassis_buf *
         const char *at = strchr(item, '@');
         struct chassis_view host;
         if (at == NULL || at == item || host_port_cut(at + 1, &host) == NULL) {
-            chassis_buf_printf(problems, "raft.members: '%s' must be name@host:port\n", item);
+            chassis_buf_printf(problems, "raft.members: '%s' must be name@host:port\n",
+                               config_quote_value(item).text);
             continue;
         }
         here = here || chassis_view_is(chassis_view(item, (size_t)(at - item)), s->node_id);

@@ -11,6 +11,7 @@
 #include "rpc/grpc/proxy.h"
 #include "runtime/runtime.h"
 #include "runtime/validate.h"
+#include "config/redact.h"
 
 /* clang-format off */
 #define KEYS(KEY) \
@@ -59,8 +60,8 @@ static int read_addresses(const struct chassis_settings *settings, enum url_sche
             struct host_port at;
             if (!host_port_of_url(chassis_view_str(lists[part]->items[i]), address) ||
                 !host_port_parse(address, &at)) {
-                return chassis_error_set(err, CHASSIS_CONFIG, "console: '%.200s' is not host:port",
-                                         lists[part]->items[i]);
+                return chassis_error_set(err, CHASSIS_CONFIG, "console: '%s' is not host:port",
+                                         config_quote_value(lists[part]->items[i]).text);
             }
             chassis_buf_printf(&addresses[part], "%s%s", i != 0 ? "," : "", address);
         }

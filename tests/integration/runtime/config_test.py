@@ -55,6 +55,15 @@ def keys_that_do_not_fit_one_another_are_told_with_their_line(running):
     expect_in("certificate", "certificate and key belong together", text)
 
 
+def a_refused_address_shows_no_password(running):
+    folder = with_config(running, "")
+    for key in "service.entrypoint", "raft.members", "fuse.address", "brokers.catalyst.url":
+        for password in "hush,hush", "hush' hush", "hush\nhush", "hush" * 200:
+            _, out, text = ask("echo", "--check-config", f"--{key}=http://me:{password}@127.0.0.1:9",
+                               cwd=folder)
+            assert "hush" not in out + text, f"{key}: {out}{text}"
+
+
 def what_is_printed_loads_again_as_the_same(running):
     folder = with_config(running, "service:\n  name: 'a: \"b\" #c'\n  entrypoint: [http://x:1, y:2]\n")
     for program in PROGRAMS:
@@ -143,7 +152,8 @@ def offline_commands_read_the_same_configuration(running):
 
 main(the_version_is_the_service_s_own, every_mistake_is_told_at_once_with_its_line,
      keys_that_do_not_fit_one_another_are_told_with_their_line,
-     what_is_printed_loads_again_as_the_same, help_is_grouped_and_lists_every_key,
+     a_refused_address_shows_no_password, what_is_printed_loads_again_as_the_same,
+     help_is_grouped_and_lists_every_key,
      an_unknown_flag_is_told_the_nearest,
      offline_commands_read_the_same_configuration, passwords_in_urls_are_not_shown,
      the_log_names_the_file_and_another_services_is_refused)

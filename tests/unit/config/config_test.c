@@ -6,6 +6,7 @@
 #include <chassis/config.h>
 
 #include "config/warnings.h"
+#include "config/redact.h"
 
 struct settings {
     const char *node;
@@ -433,11 +434,29 @@ static void a_value_hides_a_password_with_spaces(void **state)
     assert_contains(out->data, "nats://***@h:1");
     assert_contains(out->data, "nats://***@h:2, nats://***@h:3");
     assert_contains(out->data, "note: ask me@h");
-    expect_ok(load("service.name: me\n", ENV("DRAFT_RAFT_PEERS=nats://me:a,secret@h:1,x"), ARGS()));
-    chassis_config_print(config, out);
-    assert_lacks(out->data, "secret");
+    static const char *const values[] = {"h:1, nats://me:a secret@h", "me:a secret@h",
+                                         "nats://me:1st secret@h", "nats://me:a'\nsecret@h"};
+    for (size_t i = 0; i < TEST_COUNT(values); i++) {
+        assert_lacks(config_quote_value(values[i]).text, "secret");
+    }
+    assert_string_equal(config_quote_value(test_printf("nats://me:%0600d@h", 1)).text,
+                        "nats://***@h");
+    assert_string_equal(config_quote_value("http://h:1/ or me@h").text, "http://h:1/ or me@h");
     load("service.port: nats://me:a secret@h\n", ENV(), ARGS("nats://me:a secret@h"));
     assert_lacks(problems.data, "secret");
+}
+
+static void a_list_refuses_only_a_comma_in_a_password(void **state)
+{
+    load("service.name: me\n", ENV("DRAFT_RAFT_PEERS=nats://me:a,secret@h:1,x"), ARGS());
+    expect_problem("%2C");
+    assert_lacks(problems.data, "secret");
+    struct chassis_buf *out = test_buf();
+    expect_ok(
+        load("raft.peers: ['spiffe://x/ops', a@x, 'http://h:1', b@x, 'http://[::1]:2', c@x]\n",
+             ENV(), ARGS("--service.name=me")));
+    chassis_config_print(config, out);
+    assert_contains(out->data, "\"spiffe://x/ops\", \"a@x\", \"http://h:1\", \"b@x\", ");
 }
 
 static void a_file_is_read_however_it_was_saved(void **state)
@@ -526,6 +545,7 @@ int main(void)
         cmocka_unit_test(what_is_printed_loads_again_and_keeps_secrets),
         cmocka_unit_test(passwords_in_urls_are_shown_nowhere),
         cmocka_unit_test(a_value_hides_a_password_with_spaces),
+        cmocka_unit_test(a_list_refuses_only_a_comma_in_a_password),
         cmocka_unit_test(a_file_is_read_however_it_was_saved),
         cmocka_unit_test(words_may_be_written_in_any_case),
         cmocka_unit_test(a_config_yaml_of_another_service_is_refused),
