@@ -6,6 +6,7 @@ cmd_docs() {
     packages_install docs
     mkdir -p build
     mkdocs build --config-file docs/site/mkdocs.yml >build/docs.log 2>&1 || {
+        check_folders build
         tail -n 25 build/docs.log >&2
         die "building the manual failed (whole log: build/docs.log)"
     }

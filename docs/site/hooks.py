@@ -144,6 +144,16 @@ def on_page_content(content: str, page: Any, **_: Any) -> str:
     return content
 
 
+def on_post_page(output: str, **_: Any) -> str:
+    """Lets long names in tables break, so that they push no column out of sight.
+
+    The search has its text by now. It would take each part of a name for a word."""
+    def allow_breaks(code: re.Match[str]) -> str:
+        return re.sub(r"[\w./*-]{12,}", lambda name: re.sub(r"(?<=[._/])(?=\w)", "<wbr>", name[0]), code[0])
+
+    return re.sub(r"<td.*?</td>", lambda cell: re.sub(r"(?<=<code>)[^<]+", allow_breaks, cell[0]), output)
+
+
 def check_links(site: Path) -> None:
     """Warns of links that lead nowhere in the site. MkDocs checks no headings."""
     for page, content in contents.items():

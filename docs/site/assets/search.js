@@ -34,11 +34,16 @@ document.addEventListener("DOMContentLoaded", () => {
 
   /**
    * Gives 0 if a word is missing. Headings, whole phrases and guides count more.
+   * A section also has the path of its page, as messages name it.
    * @param {Section} section @param {string[]} words
    */
   function scoreSection(section, words) {
     const title = section.title.toLowerCase();
     const text = `${title} ${section.text.toLowerCase()}`;
+    const path = section.location.replace(/\.html#.*/, ".md");
+    const isPath = (/** @type {string} */ word) => word.endsWith(".md") && `/${path}`.endsWith(`/${word}`);
+    if (words.every(isPath)) return 100;
+    words = words.filter((word) => !isPath(word));
     if (!words.every((word) => text.includes(word))) return 0;
     const phrase = words.join(" ");
     let score = (title.includes(phrase) ? 10 * phrase.length / title.length : 0) + (text.includes(phrase) ? 10 : 0);
@@ -56,10 +61,17 @@ document.addEventListener("DOMContentLoaded", () => {
     return element("article", element("h3", link), element("small", location.split(".html")[0]), element("p", excerpt));
   }
 
+  /** Drops the quotes and stops around words, which a pasted message has. @param {string} query */
+  function splitWords(query) {
+    return query.toLowerCase().split(/\s+/)
+      .map((word) => word.replace(/^["'`“‘(]+|["'`”’).,:;]+$/g, "")).filter(Boolean);
+  }
+
+  input.form?.addEventListener("submit", (event) => event.preventDefault()); // Enter would load the page again
   input.addEventListener("input", async () => {
     const all = await (sections ??= loadSections()).catch(() => null);
     if (!all) return results.replaceChildren(element("p", "The search index could not be loaded."));
-    const words = input.value.toLowerCase().split(/\s+/).filter(Boolean);
+    const words = splitWords(input.value);
     if (!words.length) return results.replaceChildren();
     const found = all.map((section) => ({ section, score: scoreSection(section, words) }))
       .filter(({ score }) => score > 0).sort((a, b) => b.score - a.score);

@@ -97,6 +97,25 @@ test("a search leads to the section that a message names", async (t) => {
   await photograph(page, "section");
 });
 
+test("words pasted from a message are found, and Enter keeps the results", async (t) => {
+  const page = await visit(t, "index.html", DESKTOP);
+  await openSearch(page);
+  await search(page, '"A lost majority" in docs/guide/recovery.md.');
+  await shows(page, `${RESULTS} article:first-of-type a`, ["A lost majority"]);
+  await search(page, "docs/guide/recovery.md");
+  await shows(page, `${RESULTS} article:first-of-type a`, ["Recovery"]);
+  await page.keyboard.press("Enter");
+  await search(page, "DRAFT_SERVICE_NETWORK_BIND_PORT");
+  await shows(page, `${RESULTS} small`, /reference\/configuration/);
+  assert.match(page.url(), /index\.html$/);
+});
+
+test("a desktop shows all columns of the keys", async (t) => {
+  const page = await visit(t, "docs/reference/configuration.html", DESKTOP);
+  await photograph(page, "table");
+  assert.equal(await page.$eval("table", (table) => table.scrollWidth - table.clientWidth), 0);
+});
+
 test("the C reference keeps both its front page and its index", async (t) => {
   const page = await visit(t, "docs/reference/c/index.html", DESKTOP);
   const front = await texts(page, "h1");
