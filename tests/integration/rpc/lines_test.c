@@ -206,19 +206,31 @@ static void write_transcript(const struct chassis_reply *reply, void *data)
     t->done = true;
 }
 
+/* Returns whether the call went on a line. */
+static bool transcribe_call(__typeof__(rig_call_blocking) *call, const char *path,
+                            const char *request, const struct chassis_call_options *o,
+                            struct transcript *t)
+{
+    unsigned before = count_on_lines();
+    chassis_buf_clear(&t->text);
+    t->done = false;
+    call(rig.client, path, V(request), o, write_transcript, t);
+    test_wait_until(t->done);
+    return count_on_lines() > before;
+}
+
 static void compare_ways(const char *path, const char *letters,
                          const struct chassis_call_options *o, bool is_on_line)
 {
     struct transcript ways[2] = {0};
     const char *request = test_json("\n%c%s", (int)strlen(letters), letters);
-    unsigned before = count_on_lines();
-    for (size_t i = 0; i < 2; i++) {
-        __typeof__(rig_call_blocking) *call =
-            i == 0 ? chassis_client_call_bytes : rig_call_blocking;
-        call(rig.client, path, V(request), o, write_transcript, &ways[i]);
-        test_wait_until(ways[i].done);
+    assert_false(transcribe_call(chassis_client_call_bytes, path, request, o, &ways[0]));
+    bool was_on_line = transcribe_call(rig_call_blocking, path, request, o, &ways[1]);
+    /* A call takes the core while the pool's timer looks at the one idle line. */
+    if (is_on_line && !was_on_line) {
+        was_on_line = transcribe_call(rig_call_blocking, path, request, o, &ways[1]);
     }
-    assert_int_equal(count_on_lines() > before, is_on_line);
+    assert_int_equal(was_on_line, is_on_line);
     assert_string_equal(ways[0].text.data, ways[1].text.data);
     assert_true(chassis_view_eq(chassis_buf_view(&ways[0].text), chassis_buf_view(&ways[1].text)));
     chassis_buf_fini(&ways[0].text);
