@@ -44,7 +44,8 @@ cmd_package() {
 
 # Sets DRAFT_PREVIOUS to the packages of the latest release, which its own ./dev builds once.
 previous_packages() {
-    local commit source options=()
+    local commit source multiarch options=()
+    multiarch=$(dpkg-architecture --query DEB_HOST_MULTIARCH)
     commit=$(tail -n 1 tests/compat/releases.txt)
     export DRAFT_PREVIOUS=$root/build/releases/$commit-packages
     [ ! -d "$DRAFT_PREVIOUS" ] || return 0
@@ -53,7 +54,9 @@ previous_packages() {
     mkdir -p "$source/debs"
     git archive "$commit" | tar -x -C "$source" || die "$commit is not in the history: run git fetch --unshallow"
     [ "$no_install" = 0 ] || options=(--no-install)
-    PATH=/usr/bin:$PATH DRAFT_LIBRAFT=$(raft_prefix) "$source/dev" package "${options[@]}"
+    # Its rules do not name Debian's libraries to dpkg-shlibdeps, and ld.so.conf may put others first.
+    LD_LIBRARY_PATH=/lib/$multiarch:/usr/lib/$multiarch PATH=/usr/bin:$PATH DRAFT_LIBRAFT=$(raft_prefix) \
+        "$source/dev" package "${options[@]}"
     mv "$source"/build/package/*.deb "$source/debs"
     mv "$source/debs" "$DRAFT_PREVIOUS"
     rm -rf "$source"
