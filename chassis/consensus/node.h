@@ -433,6 +433,7 @@ struct chassis_consensus {
     atomic_bool checkpoint_damaged;      /* any thread: the last one is known to be */
     uint64_t damaged_through;            /* the log up to here is to be dropped; 0 = none */
     struct snapshot_job *job;            /* one at a time: writing or installing */
+    uint64_t job_store_bytes;            /* size of the store when it began */
     struct chassis_list checkpoint_requests;
     struct raft_snapshot_metadata installing; /* index != 0 while the core waits for it */
     struct fetch fetch;

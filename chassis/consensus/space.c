@@ -115,7 +115,7 @@ static struct disk_facts collect_facts(struct chassis_consensus *n)
         .journal_reserve = chassis_journal_reserve_bytes(n->journal),
         .unprepared = chassis_journal_unprepared_bytes(n->journal),
         .store = n->space.file_bytes - MIN(n->space.file_bytes, unshrunk),
-        .live = n->space.used_bytes,
+        .live = MAX(n->space.used_bytes, n->job != NULL ? n->job_store_bytes : 0),
         .log = chassis_journal_span_bytes(n->journal, n->log_stream),
         .checkpoint = n->checkpoint_store_bytes,
         .written = atomic_load(&n->checkpoint_written),

@@ -104,6 +104,10 @@ static enum disk_accepts find_accepts(const struct disk_facts *f, enum chassis_r
     if (room != CHASSIS_ROOM_LOW) {
         return room == CHASSIS_ROOM_ENOUGH ? ACCEPTS_ALL : find_accepts_when_full(f);
     }
+    /* While a checkpoint reads the store, no page is used again, so even a deletion takes room. */
+    if (f->has_store && f->is_checkpointing && find_accepts_when_full(f) > ACCEPTS_DELETIONS) {
+        return find_accepts_when_full(f);
+    }
     uint64_t kept = f->has_store ? subtract(f->live - f->live / WORK_DIVISOR, f->written) : 0;
     return f->free < full_mark(f) + kept ? ACCEPTS_DELETIONS : ACCEPTS_WORK;
 }

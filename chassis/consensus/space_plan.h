@@ -12,6 +12,8 @@
  *     1/8 of it                    compaction
  *     1/16 of it                   entries that were admitted before
  *
+ * For the last three, what a checkpoint in flight has yet to write does not count as free.
+ *
  * Invariants: no function here has a side effect. Threads: any.
  */
 #ifndef CHASSIS_CONSENSUS_SPACE_PLAN_H
@@ -25,7 +27,7 @@ struct disk_facts {
     uint64_t journal_reserve; /* the free space below which the journal refuses entries */
     uint64_t unprepared;      /* what the journal's next segment takes at once */
     uint64_t store;           /* its file, less the free pages that it cannot give back */
-    uint64_t live;            /* the used pages of the store */
+    uint64_t live;            /* the used pages of the store, or those that a checkpoint reads */
     uint64_t log;             /* the segments that a checkpoint would free */
     uint64_t checkpoint;      /* what `live` was at the last checkpoint */
     uint64_t written;         /* of the checkpoint in flight */

@@ -31,7 +31,6 @@ struct snapshot_job {
     struct checkpoint_header header;
     uint64_t kept_bytes;    /* of the disk, which a checkpoint must leave free */
     uint64_t lacking_bytes; /* for that */
-    uint64_t store_bytes;   /* when it began */
     bool for_room;          /* the disk was low then */
     char path[512];
     char part[512]; /* the fetched file */
@@ -57,6 +56,7 @@ static struct snapshot_job *job_begin(struct chassis_consensus *n)
     CHASSIS_ASSERT(n->job == NULL);
     n->job = chassis_base_zalloc(sizeof *n->job);
     n->job->n = n;
+    n->job_store_bytes = n->space.used_bytes;
     return n->job;
 }
 
@@ -140,7 +140,7 @@ static void written(struct chassis_consensus *n, struct snapshot_job *job)
     CHASSIS_ASSERT(raft_configuration_decode(&conf, &event.snapshot.metadata.configuration) == 0);
     event.snapshot.trailing = (unsigned)keep;
     take_over(n, &job->header);
-    n->checkpoint_store_bytes = job->store_bytes;
+    n->checkpoint_store_bytes = n->job_store_bytes;
     chassis_counter_add(n->metrics.checkpoints, 1);
     chassis_log_info(n->log, "checkpoint written", chassis_f_u64("index", n->checkpoint_index));
     (void)core_step(n, &event); /* takes the configuration */
@@ -282,7 +282,6 @@ static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_
     job->done = done;
     job->data = data;
     job->kept_bytes = space_plan(n).kept_free;
-    job->store_bytes = n->space.used_bytes;
     job->for_room = n->space.disk != CHASSIS_ROOM_ENOUGH;
     job->header.written_bytes = &n->checkpoint_written;
     job->task.run = write_run;

@@ -345,6 +345,24 @@ static void an_emptied_store_gives_its_room_back(void **state)
     assert_int_equal(get_out(&d, MIB), GETS_OUT);
 }
 
+/* The checkpoint's reader keeps the store from using its pages again, so each deletion takes room. */
+static void deletions_leave_a_checkpoint_in_flight_its_room(void **state)
+{
+    struct disk d = make_disk(128 * MIB);
+    struct disk_facts f = {.free = 40 * MIB,
+                           .reserve = (uint64_t)d.reserve,
+                           .journal_reserve = (uint64_t)d.journal_reserve,
+                           .live = 35 * MIB,
+                           .is_checkpointing = true,
+                           .has_store = true};
+    assert_true(space_plan_accepts(space_plan_disk(&f).accepts, CHASSIS_FREES_LATER));
+    while (f.free != 0 && space_plan_accepts(space_plan_disk(&f).accepts, CHASSIS_FREES_LATER)) {
+        f.free -= MIB / 8;
+    }
+    assert_true(f.free > f.live + MIB);
+    assert_int_equal(space_plan_disk(&f).next, RECLAIM_RUNNING); /* so they wait */
+}
+
 /* For any facts: less free space never admits more, and what is admitted finds room in the journal. */
 static void the_levels_keep_their_order(void **state)
 {
@@ -379,6 +397,7 @@ int main(void)
         cmocka_unit_test(large_results_of_jobs_do_not_lock_the_disk),
         cmocka_unit_test(deletions_of_small_records_do_not_use_up_the_reserve),
         cmocka_unit_test(an_emptied_store_gives_its_room_back),
+        cmocka_unit_test(deletions_leave_a_checkpoint_in_flight_its_room),
         cmocka_unit_test(the_levels_keep_their_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
