@@ -83,7 +83,9 @@ static uint64_t find_spare(const struct disk_facts *f)
 /* Replicated streams admit their deletions by themselves (records.h). */
 static enum disk_accepts find_accepts_when_full(const struct disk_facts *f)
 {
-    if (!f->has_store || find_spare(f) < share(full_mark(f), SHARE_COMPACTION)) {
+    /* While a checkpoint reads the store, no page is used again, so even a compaction takes room. */
+    unsigned least = f->is_checkpointing ? SHARE_DELETIONS : SHARE_COMPACTION;
+    if (!f->has_store || find_spare(f) < share(full_mark(f), least)) {
         return ACCEPTS_NOTHING;
     }
     return find_spare(f) < share(full_mark(f), SHARE_DELETIONS) ? ACCEPTS_COMPACTION
@@ -104,9 +106,8 @@ static enum disk_accepts find_accepts(const struct disk_facts *f, enum chassis_r
     if (room != CHASSIS_ROOM_LOW) {
         return room == CHASSIS_ROOM_ENOUGH ? ACCEPTS_ALL : find_accepts_when_full(f);
     }
-    /* While a checkpoint reads the store, no page is used again, so even a deletion takes room. */
-    if (f->has_store && f->is_checkpointing && find_accepts_when_full(f) > ACCEPTS_DELETIONS) {
-        return find_accepts_when_full(f);
+    if (f->has_store && f->is_checkpointing && find_accepts_when_full(f) == ACCEPTS_NOTHING) {
+        return ACCEPTS_NOTHING; /* the disk will be full by the end of the checkpoint */
     }
     uint64_t kept = f->has_store ? subtract(f->live - f->live / WORK_DIVISOR, f->written) : 0;
     return f->free < full_mark(f) + kept ? ACCEPTS_DELETIONS : ACCEPTS_WORK;

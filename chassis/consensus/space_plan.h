@@ -9,7 +9,7 @@
  *     full mark + 2/3 of live      work that must end first (CHASSIS_FREES_EVENTUALLY)
  *     full mark                    a follower's ordinary entries; 3/4 of the default reserve
  *     1/4 of the full mark         deletions
- *     1/8 of it                    compaction
+ *     1/8 of it                    compaction; during a checkpoint it stops with deletions
  *     1/16 of it                   entries that were admitted before
  *
  * For the last three, what a checkpoint in flight has yet to write does not count as free.

@@ -356,10 +356,10 @@ static void deletions_leave_a_checkpoint_in_flight_its_room(void **state)
                            .is_checkpointing = true,
                            .has_store = true};
     assert_true(space_plan_accepts(space_plan_disk(&f).accepts, CHASSIS_FREES_LATER));
-    while (f.free != 0 && space_plan_accepts(space_plan_disk(&f).accepts, CHASSIS_FREES_LATER)) {
+    while (f.free != 0 && space_plan_accepts(space_plan_disk(&f).accepts, CHASSIS_FREES_NOW)) {
         f.free -= MIB / 8;
     }
-    assert_true(f.free > f.live + MIB);
+    assert_true(f.free >= f.live + 2 * MIB);
     assert_int_equal(space_plan_disk(&f).next, RECLAIM_RUNNING); /* so they wait */
 }
 
