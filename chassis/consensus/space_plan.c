@@ -101,13 +101,19 @@ static enum disk_accepts find_stores_when_full(const struct disk_facts *f, bool 
     return f->is_stalled && !lends_reserve ? ACCEPTS_NOTHING : ACCEPTS_DELETIONS;
 }
 
+/* Whether a checkpoint in flight needs all the room that is left, so that even deletions wait. */
+static bool holds_deletions(const struct disk_facts *f)
+{
+    return f->has_store && f->is_checkpointing && find_accepts_when_full(f) == ACCEPTS_NOTHING;
+}
+
 static enum disk_accepts find_accepts(const struct disk_facts *f, enum chassis_room room)
 {
     if (room != CHASSIS_ROOM_LOW) {
         return room == CHASSIS_ROOM_ENOUGH ? ACCEPTS_ALL : find_accepts_when_full(f);
     }
-    if (f->has_store && f->is_checkpointing && find_accepts_when_full(f) == ACCEPTS_NOTHING) {
-        return ACCEPTS_NOTHING; /* the disk will be full by the end of the checkpoint */
+    if (holds_deletions(f)) {
+        return ACCEPTS_NOTHING;
     }
     uint64_t kept = f->has_store ? subtract(f->live - f->live / WORK_DIVISOR, f->written) : 0;
     return f->free < full_mark(f) + kept ? ACCEPTS_DELETIONS : ACCEPTS_WORK;
@@ -130,7 +136,7 @@ static enum reclaim find_reclaim(const struct disk_facts *f, const struct disk_p
         return tight ? RECLAIM_TIGHT : RECLAIM_NONE;
     }
     uint64_t most = f->log + MAX(f->live, f->checkpoint);
-    if (!f->is_freeing && f->free < subtract(f->reserve, most)) {
+    if (!f->is_freeing && !holds_deletions(f) && f->free < subtract(f->reserve, most)) {
         return RECLAIM_NONE; /* other files have taken the room */
     }
     bool stuck = !f->has_new_index && f->is_stalled; /* no new entry passes those that wait */

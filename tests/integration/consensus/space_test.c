@@ -2,6 +2,7 @@
 #include "rig.h"
 
 #include "consensus/space.h"
+#include "consensus/space_text.h"
 
 enum { ELECTION_MS = 1500 }; /* longer than a busy disk needs to sync these large writes */
 
@@ -115,12 +116,26 @@ static int tell_space(struct chassis_disk *disk, const char *path, uint64_t *ret
     return 0;
 }
 
+static atomic_bool holds_checkpoints, is_checkpoint_held;
+
+static int open_when_allowed(struct chassis_disk *disk, const char *path, unsigned flags,
+                             struct chassis_file **ret_file)
+{
+    while (holds_checkpoints && flags != CHASSIS_DISK_READ &&
+           strstr(strrchr(path, '/'), "checkpoint") != NULL) {
+        is_checkpoint_held = true;
+        poll(NULL, 0, 1);
+    }
+    return chassis_disk_posix()->ops->open(disk, path, flags, ret_file);
+}
+
 static void start_with_told_space(unsigned n)
 {
     static struct chassis_disk_ops ops;
     static struct chassis_disk disk = {&ops};
     ops = *chassis_disk_posix()->ops;
     ops.space = tell_space;
+    ops.open = open_when_allowed;
     rig_init(n);
     rig.election_ms = ELECTION_MS;
     for (unsigned i = 0; i < n; i++) {
@@ -179,6 +194,48 @@ static void one_low_follower_makes_no_compaction_urgent(void **state)
     test_wait_until(ask_compaction(lead) == CHASSIS_COMPACTION_URGENT);
 }
 
+struct description {
+    struct chassis_task task;
+    struct chassis_buf text;
+    atomic_bool is_done;
+};
+
+static void write_description(struct chassis_task *task)
+{
+    struct description *d = chassis_container_of(task, struct description, task);
+    chassis_consensus_describe_disk(rig.nodes[0].node, &d->text);
+    d->is_done = true;
+}
+
+static const char *describe_disk(void)
+{
+    struct description d = {.task.run = write_description};
+    chassis_post(rig.nodes[0].loop, &d.task);
+    test_wait_until(d.is_done);
+    const char *text = test_text(chassis_buf_view(&d.text));
+    chassis_buf_fini(&d.text);
+    return text;
+}
+
+/* The guide sends an operator for a larger disk if deletions are refused. */
+static void deletions_that_wait_for_a_checkpoint_are_not_called_refused(void **state)
+{
+    start_with_told_space(1);
+    assert_ok(set_large(0, "key", 900 << 10));
+    test_wait_until(status_of(0).store_used_bytes > 900 << 10);
+    struct chassis_future *written = chassis_future_new();
+    holds_checkpoints = true;
+    chassis_consensus_checkpoint(rig.nodes[0].node, on_checkpoint, written);
+    test_wait_until(is_checkpoint_held);
+    free_bytes[0] = 450 << 10;
+    test_wait_until(status_of(0).disk_room == CHASSIS_ROOM_FULL);
+    const char *text = describe_disk();
+    holds_checkpoints = false;
+    free_bytes[0] = 1 << 30;
+    assert_ok(chassis_future_wait_for(written, 20000, "", NULL));
+    assert_non_null(strstr(text, "deletions wait"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -188,6 +245,7 @@ int main(void)
         TEST(a_member_with_a_small_store_is_not_filled_up),
         TEST(a_full_disk_gets_the_entry_that_its_checkpoint_needs),
         TEST(one_low_follower_makes_no_compaction_urgent),
+        TEST(deletions_that_wait_for_a_checkpoint_are_not_called_refused),
     };
     chassis_log_set_level("", getenv("VERBOSE") != NULL ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);

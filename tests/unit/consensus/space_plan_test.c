@@ -363,6 +363,24 @@ static void deletions_leave_a_checkpoint_in_flight_its_room(void **state)
     assert_int_equal(space_plan_disk(&f).next, RECLAIM_RUNNING); /* so they wait */
 }
 
+/* A refusal would end `dctl kv del --prefix`, although the next attempt may be admitted. */
+static void deletions_wait_for_a_checkpoint_beside_other_files(void **state)
+{
+    struct disk_facts f = {.free = 105 * MIB,
+                           .reserve = 192 * MIB,
+                           .journal_reserve = 128 * MIB,
+                           .unprepared = 64 * MIB,
+                           .log = 64 * MIB,
+                           .live = 10 * MIB,
+                           .checkpoint = 10 * MIB,
+                           .has_store = true};
+    assert_int_equal(space_plan_disk(&f).accepts, ACCEPTS_DELETIONS);
+    assert_int_equal(space_plan_disk(&f).next, RECLAIM_NONE);
+    f.is_checkpointing = true;
+    assert_int_equal(space_plan_disk(&f).accepts, ACCEPTS_NOTHING);
+    assert_int_equal(space_plan_disk(&f).next, RECLAIM_RUNNING);
+}
+
 /* For any facts: less free space never admits more, and what is admitted finds room in the journal. */
 static void the_levels_keep_their_order(void **state)
 {
@@ -398,6 +416,7 @@ int main(void)
         cmocka_unit_test(deletions_of_small_records_do_not_use_up_the_reserve),
         cmocka_unit_test(an_emptied_store_gives_its_room_back),
         cmocka_unit_test(deletions_leave_a_checkpoint_in_flight_its_room),
+        cmocka_unit_test(deletions_wait_for_a_checkpoint_beside_other_files),
         cmocka_unit_test(the_levels_keep_their_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
