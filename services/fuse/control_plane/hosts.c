@@ -9,7 +9,7 @@ struct host {
     struct fuse_vhost vhost;
     struct fuse_entry **entries;
     unsigned cap;
-    struct fuse_tree_node node;
+    struct fuse_tree_node node, guarded_node;
     char name[];
 };
 
@@ -30,6 +30,7 @@ void fuse_hosts_fini(struct fuse_hosts *hosts)
     for (struct fuse_tree_node *node; (node = fuse_tree_pop(&hosts->tree)) != NULL;) {
         host_free(fuse_tree_entry(node, struct host, node));
     }
+    hosts->guarded = (struct fuse_tree){0};
 }
 
 static struct host *host_new(struct fuse_hosts *hosts, const char *name)
@@ -37,7 +38,7 @@ static struct host *host_new(struct fuse_hosts *hosts, const char *name)
     size_t len = strlen(name) + 1;
     struct host *h = chassis_base_zalloc(sizeof *h + len);
     memcpy(h->name, name, len);
-    h->vhost.host = h->node.key = h->name;
+    h->vhost.host = h->node.key = h->guarded_node.key = h->name;
     fuse_tree_put(&hosts->tree, &h->node);
     return h;
 }
@@ -76,6 +77,9 @@ void fuse_hosts_add(struct fuse_hosts *hosts, struct fuse_entry *entry)
     h->vhost.n_fallbacks += fuse_route_is_fallback(entry->route);
     h->vhost.n_for_challenges += fuse_route_is_for_challenges(entry->route);
     hosts->n_fallbacks += fuse_route_is_fallback(entry->route);
+    if (fuse_route_has_guard(entry->route) && h->vhost.n_guards++ == 0) {
+        fuse_tree_put(&hosts->guarded, &h->guarded_node);
+    }
     if (entry->version > h->vhost.revision) {
         h->vhost.revision = entry->version;
     }
@@ -90,7 +94,11 @@ void fuse_hosts_remove(struct fuse_hosts *hosts, const struct fuse_entry *entry)
     h->vhost.n_fallbacks -= fuse_route_is_fallback(entry->route);
     h->vhost.n_for_challenges -= fuse_route_is_for_challenges(entry->route);
     hosts->n_fallbacks -= fuse_route_is_fallback(entry->route);
+    if (fuse_route_has_guard(entry->route) && --h->vhost.n_guards == 0) {
+        fuse_tree_remove(&hosts->guarded, &h->guarded_node);
+    }
     if (n == 0) {
+        CHASSIS_ASSERT(h->vhost.n_guards == 0);
         fuse_tree_remove(&hosts->tree, &h->node);
         host_free(h);
         return;
@@ -121,4 +129,16 @@ const struct fuse_vhost *fuse_hosts_walk_next(struct fuse_tree_walk *walk)
 {
     struct fuse_tree_node *node = fuse_tree_walk_next(walk);
     return node != NULL ? &fuse_tree_entry(node, struct host, node)->vhost : NULL;
+}
+
+void fuse_hosts_each_guarded(const struct fuse_hosts *hosts,
+                             bool (*each)(const struct fuse_vhost *vhost, void *data), void *data)
+{
+    struct fuse_tree_walk walk;
+    fuse_tree_walk_begin(&walk, &hosts->guarded);
+    for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
+        if (!each(&fuse_tree_entry(node, struct host, guarded_node)->vhost, data)) {
+            return;
+        }
+    }
 }

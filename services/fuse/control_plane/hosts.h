@@ -10,6 +10,7 @@
 
 struct fuse_hosts {
     struct fuse_tree tree;
+    struct fuse_tree guarded; /* those of them that have a guard */
     unsigned n_fallbacks;
 };
 
@@ -23,5 +24,8 @@ const struct fuse_vhost *fuse_hosts_find(const struct fuse_hosts *hosts, const c
 /* Iterates in order of host names. NULL at the end. */
 void fuse_hosts_walk_begin(struct fuse_tree_walk *walk, const struct fuse_hosts *hosts);
 const struct fuse_vhost *fuse_hosts_walk_next(struct fuse_tree_walk *walk);
+/* Visits the hosts that have a guard, in that order, until `each` returns false. */
+void fuse_hosts_each_guarded(const struct fuse_hosts *hosts,
+                             bool (*each)(const struct fuse_vhost *vhost, void *data), void *data);
 
 #endif

@@ -172,11 +172,14 @@ struct other_logins {
     const char *found;
 };
 
-static bool find_other_login(const struct fuse_entry *entry, void *data)
+static bool find_other_login(const struct fuse_vhost *vhost, void *data)
 {
     struct other_logins *s = data;
-    if (strcmp(entry->route->name, s->route->name) != 0) {
-        s->found = fuse_logins_find_newly_removed(&s->of_host, entry->route, s->route);
+    for (unsigned i = 0; i < vhost->n_entries && s->found == NULL; i++) {
+        const struct fuse_route *other = vhost->entries[i]->route;
+        if (strcmp(other->name, s->route->name) != 0) {
+            s->found = fuse_logins_find_newly_removed(&s->of_host, other, s->route);
+        }
     }
     return s->found == NULL;
 }
@@ -186,13 +189,13 @@ const char *fuse_logins_find_removed_by_others(const struct fuse_model *model,
 {
     struct other_logins s = {.route = route};
     const struct fuse_vhost *vhost = fuse_model_vhost(model, route->host);
-    for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
+    for (unsigned i = 0; vhost != NULL && vhost->n_guards != 0 && i < vhost->n_entries; i++) {
         add_headers(vhost->entries[i], &s.of_host);
     }
     if (s.of_host.n != 0) {
         qsort(s.of_host.items, s.of_host.n, sizeof *s.of_host.items, compare_headers);
     }
-    fuse_model_each_route(model, find_other_login, &s);
+    fuse_model_each_guarded_vhost(model, find_other_login, &s);
     fuse_logins_fini(&s.of_host);
     return s.found;
 }

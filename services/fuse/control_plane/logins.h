@@ -34,7 +34,8 @@ struct fuse_header_names fuse_logins_list_removed(const struct fuse_logins *logi
 const char *fuse_logins_find_newly_removed(const struct fuse_logins *logins,
                                            const struct fuse_route *route,
                                            const struct fuse_route *other);
-/* A header that `route` removes only because of logins on other hosts. NULL = none. Scans all routes. */
+/* A header that `route` removes only because of logins on other hosts. NULL = none.
+ * Scans the hosts that have guards. */
 const char *fuse_logins_find_removed_by_others(const struct fuse_model *model,
                                                const struct fuse_route *route);
 /* True if the route's login names headers to set, so that a change of the route changes others. */

@@ -388,6 +388,13 @@ void fuse_model_each_vhost(const struct fuse_model *model,
     }
 }
 
+void fuse_model_each_guarded_vhost(const struct fuse_model *model,
+                                   bool (*each)(const struct fuse_vhost *vhost, void *data),
+                                   void *data)
+{
+    fuse_hosts_each_guarded(&model->hosts, each, data);
+}
+
 void fuse_model_each_service(const struct fuse_model *model,
                              bool (*each)(const struct fuse_service *service, void *data),
                              void *data)

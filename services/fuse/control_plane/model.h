@@ -32,6 +32,7 @@ struct fuse_vhost {
     unsigned n_entries;
     unsigned n_fallbacks;      /* entries for which fuse_route_is_fallback holds */
     unsigned n_for_challenges; /* the same for fuse_route_is_for_challenges */
+    unsigned n_guards;         /* and for fuse_route_has_guard */
 };
 
 enum fuse_instance_state { /* why it gets no requests; texts by fuse_instance_reason */
@@ -144,6 +145,10 @@ void fuse_model_each_route_after(const struct fuse_model *model, const char *nam
                                  void *data);
 void fuse_model_each_vhost(const struct fuse_model *model,
                            bool (*each)(const struct fuse_vhost *vhost, void *data), void *data);
+/* Only the hosts that have a guard. The others cost no time. */
+void fuse_model_each_guarded_vhost(const struct fuse_model *model,
+                                   bool (*each)(const struct fuse_vhost *vhost, void *data),
+                                   void *data);
 void fuse_model_each_service(const struct fuse_model *model,
                              bool (*each)(const struct fuse_service *service, void *data),
                              void *data);

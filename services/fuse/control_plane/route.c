@@ -267,6 +267,11 @@ bool fuse_route_has_access_control(const struct fuse_route *route)
     return route->filters->auth != NULL || route->filters->n_allowed != 0;
 }
 
+bool fuse_route_has_guard(const struct fuse_route *route)
+{
+    return fuse_route_has_access_control(route) || route->filters->rate_limit.requests != 0;
+}
+
 const char *fuse_route_access_field(const struct fuse_route *route)
 {
     const struct fuse_filters *f = route->filters;
@@ -296,9 +301,7 @@ const uint16_t fuse_retry_statuses[FUSE_RETRY_STATUSES] = {401, 403, 404, 408, 4
 
 bool fuse_route_keeps_out(const struct fuse_route *route)
 {
-    const struct fuse_filters *f = route->filters;
-    return fuse_route_has_access_control(route) || f->rate_limit.requests != 0 ||
-           f->respond.status >= 400;
+    return fuse_route_has_guard(route) || route->filters->respond.status >= 400;
 }
 
 bool fuse_route_has_policies(const struct fuse_route *route)

@@ -170,6 +170,8 @@ enum { FUSE_CHALLENGE_TOKEN_MAX = 256 }; /* characters of base64url */
 bool fuse_route_is_for_challenges(const struct fuse_route *route);
 /* True if the route has an authorization server or allows only some addresses. */
 bool fuse_route_has_access_control(const struct fuse_route *route);
+/* True if it has access control or a rate limit. */
+bool fuse_route_has_guard(const struct fuse_route *route);
 /* The field that gives it that, for messages. */
 const char *fuse_route_access_field(const struct fuse_route *route);
 /* The targets, then those of the mirrors, then the authorization server. NULL beyond. */

@@ -235,6 +235,58 @@ static void a_rewrite_may_lead_to_an_exception(void **state)
     fuse_model_free(model);
 }
 
+static void a_rewrite_on_another_host_may_lead_to_an_exception(void **state)
+{
+    struct fuse_model *model = fuse_model_new();
+    change(model, "g", ROUTE("'host':'a'," ADMIN, AUTH));
+    change(model, "exception", ROUTE("'host':'a','path_prefix':'/admin/css'", OPEN PUBLIC));
+    assert_string_equal(change(model, "o", ROUTE("'host':'b'," PUB, OPEN AS("/admin/css"))), "");
+    assert_contains(change(model, "exception", NULL), "with another path");
+    fuse_model_free(model);
+}
+
+static void a_route_on_a_host_without_guards_may_close_a_way(void **state)
+{
+    struct fuse_model *model = fuse_model_new();
+    change(model, "g", ROUTE("'host':'a'," ADMIN, AUTH));
+    change(model, "between", ROUTE("'host':'b'," ADMIN, "'respond':{'status':404}"));
+    assert_string_equal(change(model, "o", ROUTE("'host':'b'", OPEN)), "");
+    assert_contains(change(model, "between", NULL), "with another host");
+    fuse_model_free(model);
+}
+
+static bool append_host(const struct fuse_vhost *vhost, void *data)
+{
+    const char **hosts = data;
+    *hosts = test_printf("%s%s", *hosts, vhost->host);
+    return true;
+}
+
+static const char *list_guarded_hosts(const struct fuse_model *model)
+{
+    const char *hosts = "";
+    fuse_model_each_guarded_vhost(model, append_host, &hosts);
+    return hosts;
+}
+
+static void a_host_is_guarded_until_its_last_guard_goes(void **state)
+{
+    struct fuse_model *model = fuse_model_new();
+    change(model, "limit", ROUTE("'host':'c'", LIMIT));
+    change(model, "open", ROUTE("'host':'b'", OPEN));
+    change(model, "login", ROUTE("'host':'a'," ADMIN, AUTH));
+    change(model, "list", ROUTE("'host':'a'," PUB, ALLOW("'10.0.0.0/8'")));
+    assert_string_equal(list_guarded_hosts(model), "ac");
+    change(model, "login", ROUTE("'host':'b'," ADMIN, AUTH));
+    assert_string_equal(list_guarded_hosts(model), "abc");
+    change(model, "list", ROUTE("'host':'a'," PUB, OPEN));
+    change(model, "limit", NULL);
+    assert_string_equal(list_guarded_hosts(model), "b");
+    change(model, "list", ROUTE("'host':'a'," PUB, LIMIT));
+    assert_string_equal(list_guarded_hosts(model), "ab");
+    fuse_model_free(model);
+}
+
 /* The other routes that the warnings of this one name. */
 static const char *list_named_routes(const struct fuse_model *model, const char *name)
 {
@@ -386,6 +438,9 @@ int main(void)
         cmocka_unit_test(a_route_that_a_guard_has_covered_is_named),
         cmocka_unit_test(a_rewritten_path_can_be_closed),
         cmocka_unit_test(a_rewrite_may_lead_to_an_exception),
+        cmocka_unit_test(a_rewrite_on_another_host_may_lead_to_an_exception),
+        cmocka_unit_test(a_route_on_a_host_without_guards_may_close_a_way),
+        cmocka_unit_test(a_host_is_guarded_until_its_last_guard_goes),
         cmocka_unit_test(every_path_of_a_method_is_named),
         cmocka_unit_test(a_guard_by_hand_names_the_bindings_of_its_handlers),
         cmocka_unit_test(a_path_in_the_wrong_case_does_not_reach_the_guarded_target),

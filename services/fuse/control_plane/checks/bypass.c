@@ -32,11 +32,6 @@ struct search {
 
 /* ---- two routes ---- */
 
-static bool has_guard(const struct fuse_route *route)
-{
-    return fuse_route_has_access_control(route) || route->filters->rate_limit.requests != 0;
-}
-
 /* True if `a` matches either all paths of `b` or none. */
 static bool is_all_or_none(const struct fuse_route *a, const struct fuse_route *b)
 {
@@ -485,7 +480,7 @@ static void check_freed(struct search *s, const struct fuse_entry *guarded)
 static bool check_host(const struct fuse_vhost *vhost, void *data)
 {
     struct search *s = data;
-    bool own_has_guard = s->own != NULL && has_guard(s->own->route);
+    bool own_has_guard = s->own != NULL && fuse_route_has_guard(s->own->route);
     for (unsigned i = 0; i < vhost->n_entries; i++) {
         const struct fuse_entry *other = vhost->entries[i];
         if (other == s->old) {
@@ -494,10 +489,10 @@ static bool check_host(const struct fuse_vhost *vhost, void *data)
         if (own_has_guard) {
             check_pair(s, s->own, other);
         }
-        if (s->own != NULL && has_guard(other->route)) {
+        if (s->own != NULL && fuse_route_has_guard(other->route)) {
             check_pair(s, other, s->own);
         }
-        if (s->old_is_lifted && has_guard(other->route)) {
+        if (s->old_is_lifted && fuse_route_has_guard(other->route)) {
             check_freed(s, other);
         }
     }
@@ -555,14 +550,22 @@ static void search(struct search *s)
     s->old_is_lifted = s->old != NULL && s->only_path == NULL &&
                        (s->own == NULL || !fuse_covers(s->own->route, s->old->route) ||
                         fuse_order(s->own, s->old) > 0);
-    if (s->old_is_lifted) {
+    const struct fuse_vhost *left =
+        s->old_is_lifted ? fuse_model_vhost(s->model, s->old->route->host) : NULL;
+    if (left != NULL && left->n_guards != 0) { /* only then can it have been an exception */
         fuse_model_each_vhost(s->model, collect_behind, s);
+    } else if (left != NULL) {
+        collect_behind(left, s);
     }
-    fuse_model_each_vhost(s->model, check_host, s);
-    if (s->old_is_lifted && has_guard(s->old->route) && !fuse_route_is_local(s->old->route)) {
-        const char *host = s->old->route->host;
-        s->old_host_ends = fuse_model_vhost(s->model, host)->n_entries == 1 &&
-                           (s->own == NULL || strcmp(s->own->route->host, host) != 0);
+    if (s->own != NULL && fuse_route_has_guard(s->own->route)) {
+        fuse_model_each_vhost(s->model, check_host, s);
+    } else {
+        fuse_model_each_guarded_vhost(s->model, check_host, s);
+    }
+    if (left != NULL && fuse_route_has_guard(s->old->route) &&
+        !fuse_route_is_local(s->old->route)) {
+        s->old_host_ends = left->n_entries == 1 &&
+                           (s->own == NULL || strcmp(s->own->route->host, left->host) != 0);
         fuse_model_each_vhost(s->model, check_uncovered, s);
     }
     free(s->behind);

@@ -18,7 +18,8 @@
 
 /* Warns of what holds once `route` has replaced the route `name`, which need not exist. NULL deletes that.
  * These are the cases of which `route` is a part, those that the replaced route has prevented, and the
- * routes that get its requests without its guard. Each pair of routes is named, up to 32. Scans all routes. */
+ * routes that get its requests without its guard. Each pair of routes is named, up to 32.
+ * Scans the hosts that have guards. It scans all if `route` has one, or the replaced route leaves such a host. */
 void fuse_bypass_check(const struct fuse_model *model, const char *name,
                        const struct fuse_route *route, struct fuse_problems *problems);
 /* Warns of the cases of the route that wins a request for `path`, which may have a query string. */
