@@ -125,6 +125,7 @@ static struct disk_facts collect_facts(struct chassis_consensus *n)
         .is_stalled = n->stalled != NULL,
         .is_resting = n->stalled != NULL && n->applied >= MIN(n->commit, n->durable),
         .is_checkpointing = n->job != NULL,
+        .is_installing = n->job != NULL && n->installing.index != 0,
         .is_pausing =
             n->checkpoint_retry > n->checkpoint_index && node_now(n) < n->checkpoint_low_ns,
         .is_freeing = n->space.is_freeing,

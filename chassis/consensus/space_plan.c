@@ -136,7 +136,8 @@ static enum reclaim find_reclaim(const struct disk_facts *f, const struct disk_p
         return tight ? RECLAIM_TIGHT : RECLAIM_NONE;
     }
     uint64_t most = f->log + MAX(f->live, f->checkpoint);
-    if (!f->is_freeing && !holds_deletions(f) && f->free < subtract(f->reserve, most)) {
+    bool is_passing = f->is_freeing || (holds_deletions(f) && !f->is_installing);
+    if (!is_passing && f->free < subtract(f->reserve, most)) {
         return RECLAIM_NONE; /* other files have taken the room */
     }
     bool stuck = !f->has_new_index && f->is_stalled; /* no new entry passes those that wait */

@@ -37,6 +37,7 @@ struct disk_facts {
     bool is_stalled;       /* entries wait for the journal */
     bool is_resting;       /* … and none before them is left to apply */
     bool is_checkpointing; /* it writes or installs one */
+    bool is_installing;    /* … the latter, which it repeats until it has room */
     bool is_pausing;       /* after a checkpoint that has failed */
     bool is_freeing;       /* the journal or a transfer is about to remove files */
     bool has_new_index;    /* it has applied an entry since the last checkpoint */

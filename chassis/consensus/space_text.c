@@ -4,7 +4,6 @@
 #include <sys/param.h>
 
 #include "consensus/node.h"
-#include "consensus/space.h"
 #include "journal/space.h"
 
 void chassis_consensus_set_deletion(struct chassis_consensus *n, const char *command)
@@ -54,11 +53,11 @@ static void append_deletion(const struct chassis_consensus *n, struct chassis_bu
     }
 }
 
-static void append_way_out(const struct chassis_consensus *n, struct chassis_buf *out)
+static void append_way_out(struct chassis_consensus *n, struct chassis_buf *out)
 {
     if (MAX(n->space.accepts, n->space.majority) <= ACCEPTS_DELETIONS) {
         append_deletion(n, out);
-    } else if (n->space.reclaim == RECLAIM_RUNNING || space_full_voter_makes_room(n)) {
+    } else if (node_now(n) < n->space.expected_ns) {
         chassis_buf_append_str(out, "; deletions wait until room is made");
     } else {
         chassis_buf_append_str(out, "; deletions are refused too");

@@ -379,6 +379,8 @@ static void deletions_wait_for_a_checkpoint_beside_other_files(void **state)
     f.is_checkpointing = true;
     assert_int_equal(space_plan_disk(&f).accepts, ACCEPTS_NOTHING);
     assert_int_equal(space_plan_disk(&f).next, RECLAIM_RUNNING);
+    f.is_installing = true; /* it may never end, so callers must learn of the full disk */
+    assert_int_equal(space_plan_disk(&f).next, RECLAIM_NONE);
 }
 
 /* For any facts: less free space never admits more, and what is admitted finds room in the journal. */
