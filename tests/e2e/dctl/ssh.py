@@ -71,7 +71,11 @@ def an_exit_code_is_no_answer(running):
 
 
 def console_gets_through(running, deployer, sshd):
-    folder, logins = deployer.folder, sshd.count("Accepted publickey")
+    """A tunnel that is just opening when dctl ends finds no master, and logs in by itself."""
+    folder = deployer.folder
+    tunnel = re.compile(f"{re.escape(str(folder))}/ssh.* -W ")
+    wait_for("the end of earlier tunnels", lambda: not tunnel.search(run(["ps", "-eww", "-o", "args"]).out))
+    logins = sshd.count("Accepted publickey")
     console = running.add(processes.Server(
         ["nsenter", "--net=/run/ci", f"{processes.BIN}/dctl", "console", "--context=ssh://192.0.2.1"],
         env={"PATH": f"{folder}:{deployer.board.env['PATH']}", "HOME": str(folder)},
@@ -84,9 +88,9 @@ def console_gets_through(running, deployer, sshd):
     post("/draft.console.v1.ConsoleService/SignIn", {"invitation": link[2]})
     wait_for("the console to call Blueprint",
              lambda: '"leader":"a"' in post("/call/blueprint/draft.cluster.v1.ClusterService/Status", {}))
+    check(sshd.count("Accepted publickey") == logins + 1, "the console has needed one login")
     console.process.terminate()
     check(console.process.wait(60) == 0 and not post("/", {}), "the console ends with dctl")
-    check(sshd.count("Accepted publickey") == logins + 1, "after one login")
 
 
 def a_signal_leaves_no_master(running, deployer):
