@@ -58,7 +58,9 @@ class Nodes:
         for node, disk in zip(self.nodes, self.disks):
             if which is None or node in which:
                 with open(disk.filler, "ab") as f:
-                    f.write(bytes(max(0, shutil.disk_usage(disk.path).free - size)))
+                    while (excess := shutil.disk_usage(disk.path).free - size) > 0:
+                        f.write(bytes(min(excess, MIB)))  # in pieces, because the node may write too
+                        f.flush()
 
     def prepare(self):
         """Stores what the operator wants to keep."""

@@ -95,7 +95,7 @@ def strangers_and_plaintext_are_refused(running):
 
 def a_client_certificate_can_be_required(running):
     service = serve(running, "--service.network.tls.client_required=true")
-    service.ready = lambda: service.https("/livez", None, alice)[0] == 200
+    service.ready = lambda: service.https("/readyz", None, alice)[0] == 200
     alice = service.authority.issue("alice")
     service.start()
     expect("HTTPS without", service.speak("peer:")[0], 403)
