@@ -142,6 +142,7 @@ def layered(image: Path) -> Iterator[Container]:
         stack.callback(host, "umount", "--lazy", disk)
         for name in ("upper", "work", disk.name):
             (disk / name).mkdir()
+        # Without xino, a folder gets another inode number when the kernel drops its cache. tar then fails.
         host("mount", "-t", "overlay", "-o", f"lowerdir={image},upperdir={disk}/upper,workdir={disk}/work",
-             "-o", "redirect_dir=on", "overlay", disk / disk.name)
+             "-o", "redirect_dir=on,xino=on", "overlay", disk / disk.name)
         yield Container(disk / disk.name)
