@@ -166,6 +166,7 @@ export class View {
     this.screen = screen;
     this.path = path;
     this.query = query;
+    this.hash = location.hash;
     this.closed = new AbortController();
     /** @type {Poll<any>[]} */
     this.polls = [];
@@ -197,12 +198,22 @@ export class View {
     return address([this.screen, ...this.path], { ...this.query, ...query });
   }
 
+  /**
+   * Changes parameters in the address bar, unless the user has left. A timer can run between a new address
+   * and the event that closes the view, and must not take the user back.
+   * @param {Query} query @returns {boolean} whether it did
+   */
+  replaceAddress(query) {
+    if (this.closed.signal.aborted || location.hash !== this.hash) return false;
+    history.replaceState(null, "", this.with(query));
+    this.hash = location.hash;
+    return true;
+  }
+
   /** Changes parameters of the address and loads again. The view stays open. @param {Query} query */
   set(query) {
-    if (this.closed.signal.aborted) return;
-    const hash = this.with(query);
-    history.replaceState(null, "", hash);
-    this.query = parseAddress(hash).query;
+    if (!this.replaceAddress(query)) return;
+    this.query = parseAddress(this.hash).query;
     this.refresh();
     redraw();
   }

@@ -449,6 +449,20 @@ flow("13: a call through the entry port is one waterfall, with its attempts and 
   await shows(page, ".empty", /^No process that answered has this trace/);
 });
 
+flow("traces: a filter that applies while the screen is being left does not bring it back", async (open) => {
+  const page = await open("#/traces");
+  await shows(page, "h1", ["Traces"]);
+  const wanted = `#/traces/${"e".repeat(32)}`;
+  const reached = await page.evaluate(async (hash) => {
+    const { view } = (await import("./ui.js")).page;
+    location.hash = hash;
+    view.set({ name: "Speak" }); // as the timer of typing may, before the event hashchange
+    return location.hash;
+  }, wanted);
+  assert.equal(reached, wanted);
+  await shows(page, ".empty", /^No process that answered has this trace/);
+});
+
 flow("14: with one clock 5 s ahead the spans are in order, and the page names the difference", async (open, t) => {
   const ahead = await start("traced_service", ["--service.name=ahead"],
     { LD_PRELOAD: "/usr/$LIB/faketime/libfaketimeMT.so.1", FAKETIME: "+5s", FAKETIME_DONT_FAKE_MONOTONIC: "1" });

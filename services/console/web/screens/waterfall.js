@@ -95,7 +95,7 @@ export class Waterfall {
   opener(key, text) {
     return button(text, () => {
       this.opened = this.opened === key ? "" : key;
-      history.replaceState(null, "", this.view.with({ span: this.opened }));
+      this.view.replaceAddress({ span: this.opened });
     }, { class: "link", "aria-expanded": this.opened === key });
   }
 
