@@ -11,9 +11,10 @@
 
 static void expect_inherited(struct chassis_call *from, bool trace, bool bound)
 {
-    assert_int_equal(strcmp(a->trace, chassis_call_trace_id(from)) == 0, trace);
-    assert_int_equal(a->left_ms < 31000, bound);
-    assert_int_equal(a->priority, bound ? CHASSIS_PRIORITY_LOW : CHASSIS_PRIORITY_NORMAL);
+    const struct noted noted = read_note(a);
+    assert_int_equal(strcmp(noted.trace, chassis_call_trace_id(from)) == 0, trace);
+    assert_int_equal(noted.left_ms < 31000, bound);
+    assert_int_equal(noted.priority, bound ? CHASSIS_PRIORITY_LOW : CHASSIS_PRIORITY_NORMAL);
 }
 
 static int call_sync(struct chassis_call_options options)
@@ -83,10 +84,10 @@ static void the_tracestate_goes_with_its_own_trace(void **state)
     client = CLIENT(a, 1);
     a->act = note;
     assert_ok(CALL(&post, .parent = work, .metadata = &another, .n_metadata = 1));
-    assert_string_equal(a->state, "");
+    assert_string_equal(read_note(a).state, "");
     chassis_call_finish(work);
     assert_ok(CALL(&post, .parent = work));
-    assert_string_equal(a->state, "a=1");
+    assert_string_equal(read_note(a).state, "a=1");
     chassis_context_end(work, 0);
 }
 
@@ -124,7 +125,7 @@ static void interceptors_surround_a_call_once(void **state)
     a->code = CHASSIS_UNAVAILABLE;
     assert_int_equal(CALL(&put, 0), CHASSIS_UNAVAILABLE);
     expect_seen("+1 +2 +3 -3:14 -2:14 -1:14 ");
-    assert_string_equal(a->tenant, a->address);
+    assert_string_equal(read_note(a).tenant, a->address);
     assert_int_equal(CALL(&post, 0), CHASSIS_PERMISSION_DENIED);
     expect_seen("+1 +2 -2:7 -1:7 ");
     assert_string_equal(r.text, "not that");

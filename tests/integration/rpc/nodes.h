@@ -5,6 +5,7 @@
 #include "rig.h"
 
 #include <google/protobuf/wrappers.pb-c.h>
+#include <pthread.h>
 
 #include <chassis/metrics.h>
 
@@ -13,6 +14,14 @@
 typedef Google__Protobuf__StringValue Text;
 
 enum { HELD_MAX = 64 };
+
+struct noted {
+    char trace[33], tenant[32], state[32];
+    uint64_t left_ms;
+    enum chassis_priority priority;
+};
+/* TSan does not see the order that a call's way through gRPC gives. */
+static pthread_mutex_t noted_lock = PTHREAD_MUTEX_INITIALIZER;
 
 /* A server whose one handler does what the test has set. */
 struct node {
@@ -23,12 +32,10 @@ struct node {
     void (*_Atomic act)(struct node *node, struct chassis_call *call);
     struct chassis_client *next;
     atomic_int code;
-    const char *pushback;
+    const char *_Atomic pushback;
     atomic_bool leaves; /* it says that its failed calls have not run */
     atomic_uint calls, cancels, retried;
-    char trace[33], tenant[32], state[32]; /* these and the next two: of the latest `note` */
-    uint64_t left_ms;
-    enum chassis_priority priority;
+    struct noted noted; /* by the latest `note` */
     struct chassis_call *_Atomic held[HELD_MAX];
     atomic_uint n_held;
 };
@@ -68,8 +75,9 @@ static inline void answer(struct node *node, struct chassis_call *call)
     if (node->code == CHASSIS_RESOURCE_EXHAUSTED || node->leaves) {
         chassis_call_set_trailer(call, "draft-not-run", V("1"));
     }
-    if (node->pushback != NULL) {
-        chassis_call_set_trailer(call, "grpc-retry-pushback-ms", V(node->pushback));
+    const char *pushback = node->pushback;
+    if (pushback != NULL) {
+        chassis_call_set_trailer(call, "grpc-retry-pushback-ms", V(pushback));
     }
     chassis_call_add_detail(call, &detail);
     chassis_call_fail(call, node->code, "as the test wishes");
@@ -90,12 +98,24 @@ static inline void note(struct node *node, struct chassis_call *call)
 {
     const char *tenant = chassis_call_metadata(call, "x-tenant");
     const char *state = chassis_call_metadata(call, "tracestate");
-    snprintf(node->trace, sizeof node->trace, "%s", chassis_call_trace_id(call));
-    snprintf(node->tenant, sizeof node->tenant, "%s", tenant != NULL ? tenant : "");
-    snprintf(node->state, sizeof node->state, "%s", state != NULL ? state : "");
-    node->left_ms = chassis_call_time_left_ns(call) / CHASSIS_NS_PER_MS;
-    node->priority = chassis_call_priority(call);
+    struct noted noted;
+    snprintf(noted.trace, sizeof noted.trace, "%s", chassis_call_trace_id(call));
+    snprintf(noted.tenant, sizeof noted.tenant, "%s", tenant != NULL ? tenant : "");
+    snprintf(noted.state, sizeof noted.state, "%s", state != NULL ? state : "");
+    noted.left_ms = chassis_call_time_left_ns(call) / CHASSIS_NS_PER_MS;
+    noted.priority = chassis_call_priority(call);
+    pthread_mutex_lock(&noted_lock);
+    node->noted = noted;
+    pthread_mutex_unlock(&noted_lock);
     answer(node, call);
+}
+
+static inline struct noted read_note(const struct node *node)
+{
+    pthread_mutex_lock(&noted_lock);
+    struct noted noted = node->noted;
+    pthread_mutex_unlock(&noted_lock);
+    return noted;
 }
 
 /* The three ways to fail: `code` chooses. It names no parent. */
