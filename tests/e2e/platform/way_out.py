@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """An operator gets out of a full disk by the text of the error, and loses nothing. Each service fills a
 small disk of its own, alone and as three. Needs the right to mount."""
+import errno
 import os
 import re
 import shutil
@@ -148,9 +149,13 @@ def an_emptied_store_gives_its_room_back(running):
     disk, others = nodes.disks[0], 46 * MIB
 
     def grow_other_files():
-        free = shutil.disk_usage(disk.path).free
-        with open(disk.filler, "ab") as f:
-            f.write(bytes(max(0, min(others - f.tell(), free - 5 * MIB))))
+        with open(disk.filler, "ab", buffering=0) as f:
+            try:
+                while (size := min(MIB, others - f.tell(), shutil.disk_usage(disk.path).free - 5 * MIB)) > 0:
+                    f.write(bytes(size))
+            except OSError as error:  # a checkpoint has taken the room meanwhile
+                if error.errno != errno.ENOSPC:
+                    raise
             return f.tell() == others
     wait_for("that the node leaves 46 of 65 MiB to other files", grow_other_files, 60, 0.1)
     wait_for("that writes are accepted", lambda: nodes.write() == "", every=0.1)
