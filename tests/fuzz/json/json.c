@@ -1,6 +1,8 @@
 /* Any text as JSON of a message: what is taken must print, and what is printed must be taken and
- * print the same. The first byte selects the type; its top bit, wire bytes instead of text. */
+ * print the same, but for an Any of an unknown type whose bytes do not look like a message.
+ * The first byte selects the type; its top bit, wire bytes instead of text. */
 #include <stdlib.h>
+#include <string.h>
 
 #include <core/registry/key_value/v1/key_value.pb-c.h>
 #include <google/protobuf/duration.pb-c.h>
@@ -56,7 +58,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             chassis_json_print_bytes(type, chassis_buf_view(&again), types, &third, &err) == 0);
         CHASSIS_ASSERT(chassis_view_eq(chassis_buf_view(&text), chassis_buf_view(&third)));
     } else {
-        CHASSIS_ASSERT(err.code == CHASSIS_TOO_LARGE);
+        CHASSIS_ASSERT(err.code == CHASSIS_TOO_LARGE ||
+                       (err.code == CHASSIS_NOT_FOUND && strstr(err.text, "type '") != NULL));
     }
 out:
     chassis_arena_fini(&arena);
