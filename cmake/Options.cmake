@@ -78,8 +78,10 @@ endif()
 if(DRAFT_WERROR)
     target_compile_options(draft_options INTERFACE -Werror)
 endif()
-if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_FLAGS MATCHES "-O[1g]" AND NOT DRAFT_SANITIZE)
-    # Below -O2, gcc does not see that a blocking call which succeeds has set its response.
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND NOT DRAFT_SANITIZE
+   AND (CMAKE_C_FLAGS MATCHES "-O[1g]" OR CMAKE_BUILD_TYPE STREQUAL "Debug"))
+    # Below -O2, gcc does not see that a blocking call which succeeds has set its response,
+    # or that chassis_view reads none of its bytes.
     target_compile_options(draft_options INTERFACE -Wno-maybe-uninitialized)
 endif()
 if(CMAKE_C_COMPILER_ID STREQUAL "Clang")

@@ -202,6 +202,7 @@ cmd_test() {
         [ "$DRAFT_ALL" = 0 ] || DRAFT_ALL=0 one_port_test "$pattern"
         if [ "$DRAFT_ALL" = 1 ] && [ -z "$pattern" ]; then
             run_script ./dev sim --seeds 2000
+            run_script ./dev build dev # no other test compiles without the optimizer and with -Werror
             containers_test ""
             clean_debian_test trixie --full
         fi
