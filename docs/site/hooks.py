@@ -87,6 +87,11 @@ def on_files(files: Any, config: Any) -> None:
             add(SourceFile, path, None if path.endswith((".png", ".svg")) else f"{path}.txt")
 
 
+def on_nav(nav: Any, files: Any, **_: Any) -> None:
+    """Links the site's name to the front page. No menu has it, so the link would open a folder."""
+    nav.homepage = files.get_file_from_path("README.md").page
+
+
 def adapt_lists(markdown: str) -> str:
     """Python-Markdown wants an empty line before a list, and four spaces before what an item contains.
 

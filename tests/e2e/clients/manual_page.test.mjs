@@ -110,6 +110,12 @@ test("words pasted from a message are found, and Enter keeps the results", async
   assert.match(page.url(), /index\.html$/);
 });
 
+test("the site's name leads to the front page", async (t) => {
+  const page = await visit(t, "docs/guide/recovery.html", DESKTOP);
+  await Promise.all([page.waitForNavigation(), page.click(".navbar-brand")]);
+  assert.equal(page.url(), pathToFileURL(join(site, "index.html")).href);
+});
+
 test("a desktop shows all columns of the keys", async (t) => {
   const page = await visit(t, "docs/reference/configuration.html", DESKTOP);
   await photograph(page, "table");
