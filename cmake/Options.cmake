@@ -87,6 +87,8 @@ endif()
 if(CMAKE_C_COMPILER_ID STREQUAL "Clang")
     # clang minds protobuf-c's casts and last enumerators, gcc (all other presets) those of ours only
     target_compile_options(draft_options INTERFACE -Wthread-safety -Wno-cast-qual -Wno-switch-enum)
+    # Unlike gcc, it also minds a short initializer within a designated one.
+    target_compile_options(draft_options INTERFACE -Wno-missing-field-initializers)
 endif()
 if(DRAFT_SANITIZE)
     add_compile_options(-fsanitize=${DRAFT_SANITIZE} -fno-sanitize-recover=all)
