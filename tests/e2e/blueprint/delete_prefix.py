@@ -7,7 +7,7 @@ import subprocess
 import lib  # noqa: F401
 from e2e import (ALL, VALUE, Client, check, client, dctl, dctl_ok, heavy, kv_pb, main, note, plain,
                  processes, status_of, wait_for)
-from earlier import latest_release
+from earlier import RELEASE_0_9, services_of
 from guarded import KV, Platform
 
 
@@ -106,11 +106,11 @@ def it_needs_the_rights_on_the_whole_prefix(running):
     check(dctl(p.blueprint.address, "kv", "get", "shop/a").code == 3, "and has deleted the record")
 
 
-@heavy("it builds the latest release")
+@heavy("it builds 0.9.0")
 def it_waits_for_the_last_old_node(running):
     cluster = running.add(processes.Cluster(3, start=False))
     new, old = cluster.nodes[0], cluster.nodes[2]
-    old.program = f"{latest_release()}/blueprint"
+    old.program = f"{services_of(RELEASE_0_9)}/blueprint"
     cluster.start()
     dctl_ok(new.address, "kv", "set", "many/a", "x")
 

@@ -8,7 +8,7 @@ import draco
 import drasi
 from catalysts import PATIENCE, Catalysts, ask
 from e2e import ALL, check, dctl, heavy, main, processes, wait_for
-from earlier import latest_release
+from earlier import RELEASE_0_9, latest_release, services_of
 from sites import Centre, events
 
 BUILDS = "it builds the latest release"
@@ -28,11 +28,11 @@ def replace(node, program):
     node.start(PATIENCE)
 
 
-def upgrade(cluster, program, work):
+def upgrade(cluster, program, work, release=None):
     """`work(leader, n)` is called with n = 1, 2 and so on. It also checks what the earlier calls did."""
     rounds = itertools.count(1)
     for node in cluster.nodes:
-        node.program = f"{latest_release()}/{program}"
+        node.program = f"{release or latest_release()}/{program}"
     cluster.start()
     work(lead(cluster, cluster.nodes[-1]), next(rounds))
     for node in cluster.nodes:
@@ -83,15 +83,21 @@ def drasi_keeps_its_queries_and_timers(running):
                                "RETURN count(o) AS n", ["s"])
         rest.push("s", drasi.node(f"o{n}", "Order", open=True))
         wait_for(f"timer {n}", lambda: rest.rows("late") == [{"n": n}], PATIENCE, 0.1)
-        if cluster.nodes[-1].program != "drasi":
-            check(add_new_source(leader) == 400, "a property that 0.9.0 lacks waits for the last node")
+    upgrade(drasi.cluster(running, start=False), "drasi", work)
 
+
+@heavy("it builds 0.9.0")
+def a_new_property_of_drasi_waits_for_the_last_node(running):
     def add_new_source(node):
         return drasi.Rest(node).call("PUT", "/v1/sources/new", {
             "kind": "Debezium",
             "properties": {"stream": "s", "keys": {"*": ["id"]}, "cascadesLogged": True}})[0]
+
+    def work(leader, _):
+        if cluster.nodes[-1].program != "drasi":
+            check(add_new_source(leader) == 400, "a property that 0.9.0 lacks is refused")
     cluster = drasi.cluster(running, start=False)
-    upgrade(cluster, "drasi", work)
+    upgrade(cluster, "drasi", work, services_of(RELEASE_0_9))
     wait_for("the new property", lambda: add_new_source(cluster.nodes[-1]) == 200, PATIENCE, 0.2)
 
 
@@ -121,4 +127,5 @@ def a_site_of_the_release_works_with_this_centre(running):
 
 
 main(*[blueprint_keeps_its_records, catalyst_keeps_its_events, draco_ends_the_jobs_of_another_build,
-       drasi_keeps_its_queries_and_timers, a_site_of_the_release_works_with_this_centre] * ALL)
+       drasi_keeps_its_queries_and_timers, a_new_property_of_drasi_waits_for_the_last_node,
+       a_site_of_the_release_works_with_this_centre] * ALL)

@@ -6,6 +6,8 @@ import subprocess
 
 from e2e import Failed, note, processes, run
 
+RELEASE_0_9 = "e278648"
+
 
 def build(commit, targets, home):
     source = f"{home}/source"
@@ -45,7 +47,11 @@ def programs_of(commit, *targets):
     return home
 
 
+def services_of(commit):
+    """The folder with its replicated services."""
+    return programs_of(commit, "blueprint", "catalyst", "draco", "drasi")
+
+
 def latest_release():
-    """The folder with its services."""
     with open(f"{processes.SOURCE}/tests/compat/releases.txt", encoding="ascii") as f:
-        return programs_of(f.read().split()[-1], "blueprint", "catalyst", "draco", "drasi")
+        return services_of(f.read().split()[-1])

@@ -11,7 +11,7 @@ import subprocess
 import lib  # noqa: F401
 from catalysts import PATIENCE
 from e2e import ALL, Client, check, dctl, heavy, main, note, processes, wait_for
-from earlier import latest_release
+from earlier import RELEASE_0_9, services_of
 from small_disk import MIB, private_mounts
 from small_nodes import Blueprint, Catalyst, Draco, Drasi
 
@@ -69,7 +69,7 @@ def get_out(running, kind, count):
 
 
 def get_out_after_upgrade(running, kind, count):
-    nodes = kind(running, count, mib=128, folder=latest_release())
+    nodes = kind(running, count, mib=128, folder=services_of(RELEASE_0_9))
     fill(nodes, may_hang=True)
     if kind is Blueprint:  # as if a release before 0.9.0 had gone on
         nodes.leave_free(10 * MIB)
@@ -123,14 +123,14 @@ def drasi_as_three(running):
     get_out(running, Drasi, 3)
 
 
-@heavy("it builds the latest release")
-def blueprint_and_draco_that_the_latest_release_has_filled(running):
+@heavy("it builds 0.9.0")
+def blueprint_and_draco_that_0_9_has_filled(running):
     get_out_after_upgrade(running, Blueprint, 1)
     get_out_after_upgrade(running, Draco, 1)
 
 
-@heavy("it builds the latest release")
-def all_that_the_latest_release_has_filled(running):
+@heavy("it builds 0.9.0")
+def all_that_0_9_has_filled(running):
     for kind, count in (Draco, 3), (Drasi, 1), (Drasi, 3), (Blueprint, 3), (Catalyst, 1), (Catalyst, 3):
         note(f"{count} of {kind.PROGRAM}")
         get_out_after_upgrade(running, kind, count)
@@ -347,11 +347,11 @@ def the_folder_moves_to_a_larger_disk(running):
 
 private_mounts()
 main(blueprint_alone, blueprint_as_three, catalyst_alone, catalyst_as_three, draco_alone, draco_as_three,
-     drasi_alone, drasi_as_three, blueprint_and_draco_that_the_latest_release_has_filled,
+     drasi_alone, drasi_as_three, blueprint_and_draco_that_0_9_has_filled,
      an_emptied_store_gives_its_room_back, two_full_followers_are_named,
      two_full_followers_of_catalyst_are_named, two_full_followers_still_store_deletions,
      a_full_follower_catches_up_with_deletions, the_folder_moves_to_a_larger_disk,
      a_start_without_a_free_byte_says_what_to_do,
      full_followers_of_catalyst, a_full_follower_of_catalyst_beside_a_dead_one,
      a_follower_without_room_for_two_stores_catches_up, a_backup_names_the_room_that_it_lacks,
-     *[all_that_the_latest_release_has_filled, full_followers_of_draco, full_followers_of_drasi] * ALL)
+     *[all_that_0_9_has_filled, full_followers_of_draco, full_followers_of_drasi] * ALL)
