@@ -5,7 +5,7 @@
 name: draft
 
 x-container: &container
-  image: ${DRAFT_IMAGE:-localhost/draft:0.10.0}
+  image: ${DRAFT_IMAGE:-localhost/draft:0.10.1}
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
