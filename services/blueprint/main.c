@@ -1,5 +1,6 @@
 /* Blueprint: configuration and registry of a Draft cluster. */
 #include <stdio.h>
+#include <unistd.h>
 
 #include "access/controller.h"
 #include "access/rpc.h"
@@ -20,6 +21,7 @@
 #include "monitoring/rpc.h"
 #include "runtime/access.h"
 #include "runtime/cluster/service.h"
+#include "runtime/offline/commands.h"
 #include "runtime/runtime.h"
 #include "runtime/trust.h"
 #include "runtime/validate.h"
@@ -39,12 +41,27 @@ static struct bp_access rules;
 static struct bp_certificates certificates;
 static struct chassis_auth_key *key;
 
+static void find_key(struct chassis *c, char ret_path[PATH_MAX])
+{
+    snprintf(ret_path, PATH_MAX, "%s/node.key", chassis_runtime_settings(c)->data_directory);
+}
+
+static int verify_key(struct chassis *c, void *data, struct chassis_error *err)
+{
+    char path[PATH_MAX];
+    struct chassis_auth_key *opened = NULL;
+    find_key(c, path);
+    int r = access(path, F_OK) == 0 ? chassis_auth_key_open(path, &opened, err) : 0;
+    chassis_auth_key_close(opened);
+    return r;
+}
+
 /* A new key loses nothing, so a node that repairs itself makes one. */
 static int open_key(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *own = chassis_runtime_settings(c);
-    char path[512], aside[512];
-    snprintf(path, sizeof path, "%s/node.key", own->data_directory);
+    char path[PATH_MAX], aside[PATH_MAX];
+    find_key(c, path);
     snprintf(aside, sizeof aside, "%s/aside-repair-node.key", own->data_directory);
     int r = chassis_auth_key_open(path, &key, err);
     if (r != CHASSIS_CORRUPT || own->raft_join != SETTINGS_JOIN_AUTO || rename(path, aside) != 0) {
@@ -221,6 +238,7 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_with_runner(c, &(struct chassis_runner){.start = start_dns, .stop = stop_dns});
     chassis_with_runner(c, &(struct chassis_runner){.start = start_health, .stop = stop_health});
     chassis_with_runner(c, &(struct chassis_runner){.start = find_fuse_yaml});
+    chassis_runtime_with_key_verifier(c, verify_key, NULL);
     chassis_runtime_with_shared_file(c, "fuse", fuse_yaml_path, NULL);
     chassis_with_rpc_handler(c, bp_kv_service(replica));
     chassis_with_rpc_handler(c, bp_sd_service(replica));

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "auth/keyring.h"
 #include "consensus/checkpoint/checkpoint.h"
 #include "consensus/identity.h"
 #include "journal/slots.h"
@@ -40,14 +41,41 @@ static int verify_checkpoint(struct chassis_disk *disk, const char *directory, u
     return rc;
 }
 
+static int read_identity(struct chassis_disk *disk, const char *directory,
+                         struct identity *ret_identity, struct chassis_error *err)
+{
+    char path[600];
+    snprintf(path, sizeof path, "%s/identity", directory);
+    return identity_read(disk, path, ret_identity, err);
+}
+
 static int verify_identity(struct chassis_disk *disk, const char *directory,
                            struct chassis_error *err)
 {
-    char path[600];
     struct identity identity;
-    snprintf(path, sizeof path, "%s/identity", directory);
-    int rc = identity_read(disk, path, &identity, err);
+    int rc = read_identity(disk, directory, &identity, err);
     return rc == CHASSIS_NOT_FOUND ? 0 : rc;
+}
+
+int chassis_consensus_verify_secret(struct chassis_disk *disk, const char *directory,
+                                    const char *secret, struct chassis_error *err)
+{
+    struct identity identity;
+    struct keyring_secrets secrets;
+    struct chassis_error ignored = {0}; /* chassis_consensus_verify reports it */
+    if (read_identity(disk, directory, &identity, &ignored) != 0) {
+        return 0;
+    }
+    int rc = keyring_read(secret, &secrets, err);
+    if (rc != 0) {
+        return rc;
+    }
+    identity.first = identity.members[0]; /* as identity_open does */
+    bool accepted = identity_accepts(&identity, &secrets);
+    keyring_wipe(&secrets);
+    return accepted ? 0
+                    : chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is not this cluster's secret",
+                                        secret);
 }
 
 void chassis_consensus_verify(struct chassis_disk *disk, const char *directory, unsigned n_sealed,

@@ -6,6 +6,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/assert.h"
+#include "config/yaml.h"
+#include "consensus/recovery/verify.h"
 #include "os/disk.h"
 #include "os/files.h"
 #include "runtime/arguments.h"
@@ -23,6 +26,42 @@ int offline_give_to_owner(const struct offline_job *job, const char *directory)
     bool inside = strncmp(directory, job->data_directory, len) == 0 && directory[len] == '/';
     return inside ? chassis_os_give_to_owner(job->data_directory, directory + len + 1)
                   : chassis_os_give_to_owner(directory, ".");
+}
+
+/* Reports the result of reading a key file. The data may have been copied without it, so one that is
+ * missing or cannot be read is no damage. */
+static void report_key_file(struct offline_job *job, int rc, const struct chassis_error *err)
+{
+    if (rc == CHASSIS_CORRUPT) {
+        offline_fault(chassis_error_text(err), job);
+    } else if (rc != 0) {
+        printf("not checked: %s\n", chassis_error_text(err));
+    }
+}
+
+static void verify_key_files(struct offline_job *job)
+{
+    struct chassis *c = job->c;
+    struct chassis_error of_secret = {0}, of_keys = {0};
+    char secret[PATH_MAX];
+    unsigned before = job->faults;
+    cluster_secret_path(&c->settings, secret, sizeof secret);
+    int rc =
+        chassis_consensus_verify_secret(chassis_disk_posix(), job->consensus, secret, &of_secret);
+    report_key_file(job, rc, &of_secret);
+    if (c->verify_keys != NULL) {
+        report_key_file(job, c->verify_keys(c, c->verify_keys_data, &of_keys), &of_keys);
+    }
+    if (job->faults != before) {
+        printf("repair: put a sound copy of the key file back: see docs/guide/recovery.md\n");
+    }
+}
+
+void chassis_runtime_with_key_verifier(struct chassis *c, runtime_key_verifier *verify, void *data)
+{
+    CHASSIS_ASSERT(c->verify_keys == NULL);
+    c->verify_keys = verify;
+    c->verify_keys_data = data;
 }
 
 static int verify(const struct offline_storage *storage, struct offline_job *job)
@@ -43,6 +82,7 @@ static int verify(const struct offline_storage *storage, struct offline_job *job
         return 1;
     }
     storage->verify(job);
+    verify_key_files(job);
     disk->ops->close(lock);
     (void)offline_give_to_owner(job, directory); /* lock files */
     if (job->faults != 0) {
@@ -115,11 +155,62 @@ static int restore_input(const struct offline_storage *storage, struct offline_j
     return rc;
 }
 
+static bool lists_services(const char *path)
+{
+    struct chassis_yaml *yaml;
+    struct chassis_error ignored = {0};
+    if (chassis_yaml_load(path, &yaml, &ignored) != 0) {
+        return true; /* a project with a typo is still one */
+    }
+    bool lists = chassis_yaml_get(chassis_yaml_root(yaml), "services") != NULL;
+    chassis_yaml_free(yaml);
+    return lists;
+}
+
+/* Finds the project that `dctl run` would run here, that of the nearest draft.yaml. Its folder is
+ * given as "", "../", "../../" and so on. */
+static bool find_project(struct chassis_buf *ret_folder)
+{
+    char here[PATH_MAX], path[PATH_MAX + sizeof "/draft.yaml"];
+    if (getcwd(here, sizeof here) == NULL) {
+        return false;
+    }
+    for (char *end = strchr(here, '\0'); end != NULL; end = strrchr(here, '/')) {
+        *end = '\0';
+        snprintf(path, sizeof path, "%s/draft.yaml", here);
+        if (access(path, F_OK) == 0) {
+            return lists_services(path);
+        }
+        chassis_buf_append_str(ret_folder, "../");
+    }
+    return false;
+}
+
+/* Refuses the default data directory in a project. `dctl run` gives each service another one, so
+ * the project would start empty. The advice is a relative path, whose parents are created. */
+static int check_directory_is_meant(const struct offline_job *job, struct chassis_error *err)
+{
+    static const char key[] = "service.data_directory";
+    struct chassis_buf project = {0};
+    int rc = 0;
+    if (runtime_origin(job->c->config, key, strlen(key)) == NULL && find_project(&project)) {
+        rc = chassis_error_set(err, CHASSIS_CONFIG,
+                               "in a project, dctl run does not read the default data directory: "
+                               "give --%s=%.*sdata/%s",
+                               key, CHASSIS_VIEW_ARG(chassis_buf_view(&project)), job->c->name);
+    }
+    chassis_buf_fini(&project);
+    return rc;
+}
+
 static int restore(const struct offline_storage *storage, struct offline_job *job)
 {
     struct chassis_error err = {0};
-    int rc = strcmp(job->file, "-") == 0 ? restore_input(storage, job, &err)
+    int rc = check_directory_is_meant(job, &err);
+    if (rc == 0) {
+        rc = strcmp(job->file, "-") == 0 ? restore_input(storage, job, &err)
                                          : storage->restore(job, &err);
+    }
     if (rc == 0) {
         return 0;
     }

@@ -34,6 +34,11 @@ struct offline_storage {
  * or a failure, or 2 for wrong usage. */
 int offline_run(struct chassis *c, const struct offline_storage *storage, const void *data);
 
+/* Has --verify read the service's own key files. `verify` writes nothing, and fails with
+ * CHASSIS_CORRUPT for a damaged one. Files that do not exist yet are no failure. At most one. */
+typedef int runtime_key_verifier(struct chassis *c, void *data, struct chassis_error *err);
+void chassis_runtime_with_key_verifier(struct chassis *c, runtime_key_verifier *verify, void *data);
+
 /* Prints and counts a fault of the struct offline_job. */
 void offline_fault(const char *text, void *job);
 /* Root runs the commands, and the service's user must be able to start. Returns 0 or -errno. */

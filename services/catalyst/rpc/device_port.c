@@ -14,6 +14,7 @@
 #include "platform/blueprint.h"
 #include "rpc/relay.h"
 #include "runtime/cluster/service.h"
+#include "runtime/offline/commands.h"
 #include "runtime/runtime.h"
 #include "runtime/validate.h"
 
@@ -167,6 +168,16 @@ static int validate_host_and_secret(struct chassis *c, void *data, struct chassi
     }
     secret_path(chassis_runtime_settings(c), data, path);
     return chassis_runtime_validate_secret_file(c, "catalyst.devices.secret", path, true, err);
+}
+
+static int verify_secret(struct chassis *c, void *data, struct chassis_error *err)
+{
+    char path[PATH_MAX];
+    struct chassis_buf secret = {0};
+    secret_path(chassis_runtime_settings(c), data, path);
+    int rc = chassis_auth_secret_open(path, false, &secret, err);
+    chassis_secret_wipe(&secret);
+    return rc == -ENOENT ? 0 : rc;
 }
 
 static int start_listener(struct cat_device_port *p, struct chassis_error *err)
@@ -414,6 +425,7 @@ void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
                .validate = validate_host_and_secret, .data = p, .dry_run = true});
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .data = p});
     chassis_runtime_with_closer(c, close_port, p);
+    chassis_runtime_with_key_verifier(c, verify_secret, p);
     chassis_runtime_with_shared_file(c, "devices.secret", secret_path, p);
     chassis_with_rpc_handler(c, cat_device_admin_service(p));
 }

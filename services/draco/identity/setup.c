@@ -8,6 +8,7 @@
 #include "os/os.h"
 #include "rpc/access/access.h"
 #include "runtime/cluster/service.h"
+#include "runtime/offline/commands.h"
 #include "runtime/runtime.h"
 #include "runtime/validate.h"
 
@@ -135,6 +136,16 @@ static void keys_directory(const struct chassis_settings *settings, void *data,
     }
 }
 
+static int verify_keys(struct chassis *c, void *data, struct chassis_error *err)
+{
+    char directory[PATH_MAX];
+    struct draco_keys *opened = NULL; /* as in a cluster, where no first key is made */
+    keys_directory(chassis_runtime_settings(c), NULL, directory);
+    int r = access(directory, F_OK) == 0 ? draco_keys_open(directory, false, &opened, err) : 0;
+    draco_keys_close(opened);
+    return r;
+}
+
 static int validate(struct chassis *c, void *data, struct chassis_error *err)
 {
     const char *keys = draco_identity.options.directory;
@@ -144,12 +155,7 @@ static int validate(struct chassis *c, void *data, struct chassis_error *err)
     if (keys[0] == '\0' || access(keys, F_OK) != 0) {
         return chassis_runtime_validate_file(c, "draco.keys", keys, err);
     }
-    struct draco_keys *opened; /* as in a cluster, where no first key is made */
-    if (draco_keys_open(keys, false, &opened, err) != 0) {
-        return chassis_error_wrap(err, "draco.keys");
-    }
-    draco_keys_close(opened);
-    return 0;
+    return verify_keys(c, data, err) != 0 ? chassis_error_wrap(err, "draco.keys") : 0;
 }
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -187,6 +193,7 @@ void draco_identity_setup(struct chassis *c, struct replica *replica)
     chassis_runtime_with_validator(
         c, (struct chassis_validator){.validate = validate, .dry_run = true});
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});
+    chassis_runtime_with_key_verifier(c, verify_keys, NULL);
     chassis_runtime_with_shared_file(c, "keys", keys_directory, NULL);
     chassis_runtime_with_closer(c, close_keys, NULL);
     chassis_with_readiness(c, "keys", ready, NULL);

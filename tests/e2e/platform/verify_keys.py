@@ -1,0 +1,44 @@
+#!/usr/bin/python3
+"""--verify finds the damaged key files that would stop the start."""
+from pathlib import Path
+
+import lib  # noqa: F401
+from e2e import check, main, processes, run, wait_for
+
+FILES = {"blueprint": ["node.key"], "catalyst": ["devices.secret"], "draco": ["keys/0.pem", "keys/0.secret"],
+         "drasi": []}
+
+
+def verify(node):
+    return run([f"{processes.BIN}/{node.program}", "--verify", *node.argv()[1:]])
+
+
+def expect_damage(node, file, content):
+    sound = file.read_bytes()
+    file.write_bytes(content)
+    done = verify(node)
+    check(done.code == 1 and f"damaged: '{file}'" in done.out and "sound: " not in done.out, done.out)
+    check(file.read_bytes() == content, "it is left as it is")
+    file.write_bytes(sound)
+
+
+def each_key_file_is_read(running):
+    for program, names in FILES.items():
+        flags = ["--catalyst.replicated", f"--catalyst.devices.port={processes.free_port()}"]
+        node = running.service(program, flags * (program == "catalyst"))
+        files = [Path(node.data, name) for name in ("cluster-secret", *names)]
+        wait_for("the files", lambda files=files: all(file.exists() for file in files))
+        node.stop()
+        done = verify(node)
+        check(done.code == 0 and done.out.startswith("sound: "), f"{program}: {done.out}")
+        for file in files:
+            expect_damage(node, file, file.read_bytes()[:40])
+        expect_damage(node, files[0], b"0" * 64)
+        for file in files:
+            file.unlink()
+        done = verify(node)
+        check(done.code == 0 and "not checked: " in done.out, f"a copy without them: {done.out}")
+        check(not any(file.exists() for file in files), "none is made")
+
+
+main(each_key_file_is_read)
