@@ -225,6 +225,7 @@ static struct drs_value get_reference(struct drs_decoder *d)
     if (from == 0) {
         return drs_decoder_resolve_older(d, to, get_signed(d->in));
     }
+    d->in->bad |= to == 0; /* no node has that number */
     return drs_element_value(drs_element_join(get_block(d->in), from, to, d->arena));
 }
 

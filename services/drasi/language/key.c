@@ -237,6 +237,7 @@ static struct drs_value get_key(struct drs_decoder *d, uint8_t tag, unsigned dep
         if (from == 0) {
             return drs_decoder_resolve_older(d, to, get_whole(d->in));
         }
+        d->in->bad |= to == 0; /* no node has that number */
         return drs_element_value(drs_element_join(get_text(d), from, to, d->arena));
     }
     case DRS_LIST: {

@@ -47,6 +47,19 @@ static void only_whole_bytes_decode(void **state)
     }
 }
 
+static void a_join_needs_two_nodes(void **state)
+{
+    for (unsigned key = 0; key < 2; key++) {
+        for (uint64_t to = 0; to < 2; to++) {
+            struct drs_element join = {
+                .is_relation = true, .id = chassis_view_str("J"), .from = 1, .to = to};
+            struct chassis_reader in = chassis_reader(bytes_of(drs_element_value(&join), key));
+            (key ? drs_key_decode : drs_value_decode)(&in, NULL, &arena);
+            assert_int_equal(in.bad, to == 0);
+        }
+    }
+}
+
 /* Stores hold these bytes. They are the same in every release and on every machine. */
 static void the_stored_forms_stay(void **state)
 {
@@ -103,6 +116,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(keys_sort_as_values_do),
         cmocka_unit_test(only_whole_bytes_decode),
+        cmocka_unit_test(a_join_needs_two_nodes),
         cmocka_unit_test(the_stored_forms_stay),
         cmocka_unit_test(json_numbers_without_a_fraction_are_integers),
         cmocka_unit_test(a_change_merges_and_null_removes),
