@@ -93,6 +93,11 @@ static void append_full_voters(const struct chassis_consensus *n, struct chassis
             separator = " and ";
         }
     }
+    peer_foreach (p, n) {
+        if (out->len != 0 && !p->up && node_votes(n, p->member->id)) {
+            chassis_buf_printf(out, ", and '%s' is not connected", p->member->name);
+        }
+    }
     if (out->len != 0 && n->space.disk == CHASSIS_ROOM_ENOUGH) { /* else its own facts follow */
         chassis_buf_printf(out, "; the live data take %.1f MiB, so look for other files too",
                            chassis_mib(n->space.live_bytes));

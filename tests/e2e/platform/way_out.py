@@ -265,6 +265,7 @@ def a_full_follower_of_catalyst_beside_a_dead_one(running):
     nodes.leave_free(7 * MIB, [full])
     text = wait_for_advice(nodes)
     check(f"no majority has room: the disk is nearly full on '{full.name}'" in text, text)
+    check(f"'{dead.name}' is not connected" in text, "the other missing vote is named too")
     run_advice(nodes, text, leader.address)
     wait_for("that writes are accepted", lambda: nodes.write() == "", PATIENCE, 0.1)
 
