@@ -11,6 +11,7 @@
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -246,6 +247,10 @@ static void add_error(char *text, struct chassis_buf *response)
 
 int main(int argc, char **argv)
 {
+    if (argc == 2 && strcmp(argv[1], "--version") == 0) {
+        puts("protoc-gen-chassis " DRAFT_VERSION);
+        return 0;
+    }
     if (argc > 1) {
         fprintf(stderr,
                 "usage: protoc --plugin=%s --chassis_out=OPTIONS:DIR FILE.proto\n"

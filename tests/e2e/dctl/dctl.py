@@ -240,6 +240,8 @@ def colours_and_completion(running):
               f"completion {shell} parses {done.err.strip()}")
     expect(dctl(None, "version"), OK, "version")
     expect(dctl(None, "--version"), OK, "--version", dctl(None, "version").out)
+    check(run([f"{processes.BIN}/protoc-gen-chassis", "--version"]).out.split()[1:] ==
+          dctl(None, "version").out.split()[1:], "the generator has the same version")
     expect(dctl(None, "help", "--all"), OK, "help", "kv set")
     expect(dctl(None, "docs"), OK, "docs", "cluster transfer")
     check(len(dctl(None, "version", "-o", "json").json()) > 0, "version as JSON")
