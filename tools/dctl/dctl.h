@@ -88,8 +88,9 @@ struct dctl {
     uint32_t timeout_ms;               /* of calls without --timeout; 0 = the default */
     uint32_t keepalive_ms;             /* of clients that are opened from now on; 0 = the default */
     struct chassis_client *client;
-    const char *target;   /* of the client: "host:port,…" */
-    const char *left_out; /* which part of the context was ignored, and why; NULL = none */
+    const char *target;           /* of the client: "host:port,…" */
+    const char *platform_service; /* that the client calls, such as "blueprint"; NULL = unknown */
+    const char *left_out;         /* which part of the context was ignored, and why; NULL = none */
     const struct dctl_context *context; /* in place of the user's; NULL = none */
 };
 

@@ -187,6 +187,7 @@ int dctl_client_named(struct dctl *d, const char *target, const char *server_nam
     chassis_client_free(d->client);
     d->client = client;
     d->target = target;
+    d->platform_service = NULL;
     if (dctl_n_endpoints(d) > 1) { /* it learns no members: a command goes where it was sent */
         rpc_client_watch_cluster(client, &(struct rpc_cluster_options){.delay_ms = WATCH_AFTER_MS});
     }
@@ -287,6 +288,7 @@ static int service_by_name(struct dctl *d, const struct service *s, const char *
 {
     int rc = platform != NULL ? dctl_client_beside_context(d, c, c->endpoint, platform, err)
                               : dctl_client_of_context(d, c, c->endpoint, err);
+    d->platform_service = services[BLUEPRINT].name; /* until the switch */
     rc = rc == 0 ? dctl_client_switch(d, s->name, err) : rc;
     if (rc == CHASSIS_NOT_FOUND && s == &services[FUSE]) {
         rc = routes_by_record(d, err);
@@ -313,14 +315,19 @@ bool dctl_connect(struct dctl *d, const struct chassis_method *method, struct ch
     }
     const char *const of_context[] = {c.endpoint, c.events_endpoint, c.routes_endpoint,
                                       c.extensions_endpoint, c.queries_endpoint};
+    int rc;
     if (target == NULL && of_context[i] != NULL) {
-        return dctl_client_of_context(d, &c, of_context[i], err) == 0;
+        rc = dctl_client_of_context(d, &c, of_context[i], err);
+    } else if (target == NULL && (platform != NULL || c.endpoint != NULL)) {
+        rc = service_by_name(d, &services[i], platform, &c, err);
+    } else {
+        target = target != NULL ? target : services[i].address;
+        rc = dctl_client_beside_context(d, &c, of_context[i], target, err);
     }
-    if (target == NULL && (platform != NULL || c.endpoint != NULL)) {
-        return service_by_name(d, &services[i], platform, &c, err) == 0;
+    if (rc == 0 && !dctl_flag(d, "endpoint")) { /* which may name any service */
+        d->platform_service = services[i].name;
     }
-    target = target != NULL ? target : services[i].address;
-    return dctl_client_beside_context(d, &c, of_context[i], target, err) == 0;
+    return rc == 0;
 }
 
 int dctl_survey_options(struct dctl *d, struct survey_options *ret_options,

@@ -41,6 +41,15 @@ static void advise_tls(struct dctl *d, const char *text)
                                : "wants a client certificate, give --cert and --key");
 }
 
+/* gRPC names only the address, which the user has not typed. */
+static void advise_start(struct dctl *d, const char *text)
+{
+    if (d->platform_service != NULL && strstr(text, "Connection refused") != NULL) {
+        dctl_printf(d->err, "dctl: is %s running? In a project, dctl run starts it\n",
+                    d->platform_service);
+    }
+}
+
 int dctl_fail(struct dctl *d, const struct chassis_error *err)
 {
     const char *red = d->colour && isatty(fileno(d->err)) ? "\033[31m" : "";
@@ -53,6 +62,7 @@ int dctl_fail(struct dctl *d, const struct chassis_error *err)
         dctl_printf(d->err, "dctl: part of the context was ignored: %s\n", d->left_out);
     } else if (exit_code == DCTL_UNAVAILABLE) {
         advise_tls(d, chassis_error_text(err));
+        advise_start(d, chassis_error_text(err));
     }
     return exit_code;
 }

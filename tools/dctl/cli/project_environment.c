@@ -52,6 +52,12 @@ static const char *absolute(struct chassis_arena *arena, const struct dctl_servi
     return path[0] == '/' ? path : chassis_arena_printf(arena, "%s/%s", s->directory, path);
 }
 
+const char *dctl_service_data(struct chassis_arena *arena, const struct dctl_service *s)
+{
+    const char *path = value_of(s->environment, "DRAFT_SERVICE_DATA_DIRECTORY=");
+    return path != NULL ? absolute(arena, s, path) : NULL;
+}
+
 const char *dctl_service_program(struct chassis_arena *arena, const struct dctl_service *s,
                                  const char *platform)
 {

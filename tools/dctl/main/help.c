@@ -1,5 +1,6 @@
 /* Help, the reference and the manual page, from the table. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/array.h"
 #include "base/assert.h"
@@ -265,32 +266,37 @@ static unsigned word_distance(const char *ours, const char *given)
     return chassis_config_distance(ours, given);
 }
 
-/* What people try, and the command that does it. */
+#define RESTORES "'machine restore', or 'draft-blueprint --restore FILE'"
+
+/* What people try, and what does it. */
 static const char *const guesses[][2] = {
-    {"extensions list", "extensions search"}, {"extensions delete", "extensions remove"},
-    {"extensions run", "executions run"},     {"sources apply", "queries apply"},
-    {"reactions apply", "queries apply"},
+    {"extensions list", "'extensions search'"},
+    {"extensions delete", "'extensions remove'"},
+    {"extensions run", "'executions run'"},
+    {"sources apply", "'queries apply'"},
+    {"reactions apply", "'queries apply'"},
+    {"backup", "'machine backup', or 'cluster backup'"},
+    {"restore", RESTORES},
+    {"cluster restore", RESTORES},
 };
 
-static const char *nearest_command(const char *given)
+/* `first` and `second` are the given words, and the second may be empty. NULL if none is near. */
+static const char *find_nearest_command(const char *first, const char *second)
 {
-    char words[2][32] = {"", ""};
     const char *best = NULL;
     unsigned least = 4;
-    for (size_t i = 0; i < ARRAY_LEN(guesses); i++) {
-        if (strcmp(given, guesses[i][0]) == 0) {
-            return guesses[i][1];
-        }
-    }
-    sscanf(given, "%31s %31s", words[0], words[1]);
     for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         char ours[2][32] = {"", ""};
         sscanf(c->name, "%31s %31s", ours[0], ours[1]);
-        unsigned first = word_distance(ours[0], words[0]);
-        unsigned second =
-            ours[1][0] != '\0' && words[1][0] != '\0' ? word_distance(ours[1], words[1]) : 0;
-        if (first <= 2 && second <= 2 && first + second < least) {
-            least = first + second;
+        bool is_pair = ours[1][0] != '\0';
+        unsigned a = word_distance(ours[0], first);
+        unsigned b = is_pair && second[0] != '\0' ? word_distance(ours[1], second) : 0;
+        if (is_pair && strcmp(ours[1], first) == 0) { /* the verb came first, or alone */
+            a = MIN(word_distance(ours[0], second), 1);
+            b = 0;
+        }
+        if (a <= 2 && b <= 2 && a + b < least) {
+            least = a + b;
             best = c->name;
         }
     }
@@ -299,7 +305,14 @@ static const char *nearest_command(const char *given)
 
 int dctl_no_command(struct dctl *d, const char *given)
 {
-    const char *near = nearest_command(given);
+    char words[2][32] = {"", ""};
+    sscanf(given, "%31s %31s", words[0], words[1]);
+    for (size_t i = 0; i < ARRAY_LEN(guesses); i++) {
+        if (strcmp(given, guesses[i][0]) == 0 || strcmp(words[0], guesses[i][0]) == 0) {
+            return dctl_usage(d, "no command '%s'; did you mean %s?", given, guesses[i][1]);
+        }
+    }
+    const char *near = find_nearest_command(words[0], words[1]);
     return near != NULL ? dctl_usage(d, "no command '%s'; did you mean '%s'?", given, near)
                         : dctl_usage(d, "no command '%s'", given);
 }
