@@ -6,6 +6,7 @@ A file of the tree that a page links to is copied as text, because an installati
 from __future__ import annotations
 
 import html
+import json
 import logging
 import posixpath
 import re
@@ -178,5 +179,7 @@ def on_post_build(config: Any) -> None:
     """Also writes the search index as a script, since a page on the disk may not fetch JSON."""
     site = Path(config.site_dir)
     check_links(site)
-    index = (site / "search/search_index.json").read_text("utf-8")
-    (site / "search/search_index.js").write_text(f"var searchIndex = {index};\n", "utf-8")
+    index = json.loads((site / "search/search_index.json").read_text("utf-8"))
+    for section in index["docs"]:
+        section["title"] = html.unescape(section["title"])  # MkDocs escapes titles, but not texts
+    (site / "search/search_index.js").write_text(f"var searchIndex = {json.dumps(index)};\n", "utf-8")

@@ -2,7 +2,7 @@
 // MkDocs' own script cannot run from the disk, and reads the ":" of a message and the "-" of an option as operators.
 "use strict";
 
-/** @typedef {{location: string, title: string, text: string}} Section */
+/** @typedef {{location: string, title: string, text: string, opensPage?: boolean}} Section */
 
 const RESULTS_MAX = 30;
 const site = /** @type {HTMLScriptElement} */ (document.currentScript).src;
@@ -26,6 +26,7 @@ document.addEventListener("DOMContentLoaded", () => {
       const script = document.createElement("script");
       script.src = new URL("search/search_index.js", site).href;
       script.onload = () => resolve(/** @type {Section[]} */ (Reflect.get(window, "searchIndex").docs)
+        .map((section, i, all) => ({ ...section, opensPage: !all[i - 1]?.location.includes("#") }))
         .filter((section) => section.location.includes("#")));
       script.onerror = reject;
       document.head.append(script);
@@ -33,11 +34,11 @@ document.addEventListener("DOMContentLoaded", () => {
   }
 
   /**
-   * Gives 0 if a word is missing. Headings, whole phrases and guides count more.
+   * Gives 0 if a word is missing. Headings, the topic of a page, whole phrases and guides count more.
    * A section also has the path of its page, as messages name it.
-   * @param {Section} section @param {string[]} words
+   * @param {Section} section @param {string[]} words @param {string} phrase
    */
-  function scoreSection(section, words) {
+  function scoreSection(section, words, phrase) {
     const title = section.title.toLowerCase();
     const text = `${title} ${section.text.toLowerCase()}`;
     const path = section.location.replace(/\.html#.*/, ".md");
@@ -45,17 +46,18 @@ document.addEventListener("DOMContentLoaded", () => {
     if (words.every(isPath)) return 100;
     words = words.filter((word) => !isPath(word));
     if (!words.every((word) => text.includes(word))) return 0;
-    const phrase = words.join(" ");
+    const topic = section.opensPage && /^docs\/(guide|reference)\//.test(path) ? ` ${title} ${path.split("/").at(-1)}` : "";
+    const namesPage = (/** @type {string} */ word) => topic.includes(` ${word.replace(/(?<=...)e?s?$/, "")}`);
     let score = (title.includes(phrase) ? 10 * phrase.length / title.length : 0) + (text.includes(phrase) ? 10 : 0);
-    for (const word of words) score += (title.includes(word) ? 5 : 0) + Math.log(text.split(word).length);
+    for (const word of words) score += (namesPage(word) ? 20 : title.includes(word) ? 5 : 0) + Math.log(text.split(word).length);
     return section.location.startsWith("docs/guide/") ? score * 1.25 : score;
   }
 
-  /** @param {Section} section @param {string[]} words */
-  function renderSection({ location, title, text }, words) {
+  /** @param {Section} section @param {string[]} words @param {string} phrase */
+  function renderSection({ location, title, text }, words, phrase) {
     const link = element("a", title);
     link.setAttribute("href", new URL(location, site).href);
-    const found = [words.join(" "), ...words].map((word) => text.toLowerCase().indexOf(word)).find((at) => at >= 0);
+    const found = [phrase, ...words].map((word) => text.toLowerCase().indexOf(word)).find((at) => at >= 0);
     const start = text.lastIndexOf(" ", (found ?? 0) - 60) + 1;
     const excerpt = (start ? "… " : "") + text.slice(start, start + 220) + (start + 220 < text.length ? " …" : "");
     return element("article", element("h3", link), element("small", location.split(".html")[0]), element("p", excerpt));
@@ -71,13 +73,15 @@ document.addEventListener("DOMContentLoaded", () => {
   input.addEventListener("input", async () => {
     const all = await (sections ??= loadSections()).catch(() => null);
     if (!all) return results.replaceChildren(element("p", "The search index could not be loaded."));
-    const words = splitWords(input.value);
+    const typed = splitWords(input.value);
+    const words = [...new Set(typed)];
+    const phrase = typed.filter((word) => !word.endsWith(".md")).join(" ");
     if (!words.length) return results.replaceChildren();
-    const found = all.map((section) => ({ section, score: scoreSection(section, words) }))
+    const found = all.map((section) => ({ section, score: scoreSection(section, words, phrase) }))
       .filter(({ score }) => score > 0).sort((a, b) => b.score - a.score);
     const count = found.length > RESULTS_MAX ? `The first ${RESULTS_MAX} of ${found.length} sections` :
       `Sections with all of these words: ${found.length}`;
     results.replaceChildren(element("p", count),
-      ...found.slice(0, RESULTS_MAX).map(({ section }) => renderSection(section, words)));
+      ...found.slice(0, RESULTS_MAX).map(({ section }) => renderSection(section, words, phrase)));
   });
 });

@@ -110,6 +110,39 @@ test("words pasted from a message are found, and Enter keeps the results", async
   assert.match(page.url(), /index\.html$/);
 });
 
+test("the name of a task finds its guide first", async (t) => {
+  const page = await visit(t, "index.html", DESKTOP);
+  await openSearch(page);
+  const guides = { backup: "backup-restore", tls: "tls", upgrade: "upgrading", routes: "routes", kafka: "kafka" };
+  for (const [query, guide] of Object.entries(guides)) {
+    await search(page, query);
+    await shows(page, `${RESULTS} article:first-of-type small`, [`docs/guide/${guide}`]);
+  }
+});
+
+test("a header is found and shown by its name", async (t) => {
+  const page = await visit(t, "index.html", DESKTOP);
+  await openSearch(page);
+  await search(page, "<chassis/sql.h>");
+  await shows(page, `${RESULTS} article:first-of-type a`, ["<chassis/sql.h>"]);
+});
+
+test("a repeated word is looked for once", async (t) => {
+  const page = await visit(t, "index.html", DESKTOP);
+  await openSearch(page);
+  await page.evaluate(() => {
+    const split = String.prototype.split;
+    String.prototype.split = function (by) {
+      globalThis.counted = (globalThis.counted ?? 0) + (by === "the");
+      return split.call(this, by);
+    };
+  });
+  await search(page, "the ".repeat(100));
+  await shows(page, `${RESULTS} > p`, /The first 30 of/);
+  const [counted, sections] = await page.evaluate(() => [globalThis.counted, globalThis.searchIndex.docs.length]);
+  assert.ok(counted > 0 && counted <= sections, `${counted} searches in ${sections} sections`);
+});
+
 test("the site's name leads to the front page", async (t) => {
   const page = await visit(t, "docs/guide/recovery.html", DESKTOP);
   await Promise.all([page.waitForNavigation(), page.click(".navbar-brand")]);
