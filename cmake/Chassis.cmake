@@ -171,7 +171,7 @@ function(chassis_test_properties kind name timeout)
     endif()
     draft_label_if_quick(${kind} ${name} "${ARGN}")
     # The highest cost starts first (see register.py).
-    if(kind STREQUAL "sim" OR "${kind}/${name}" MATCHES "^(lint/format|e2e/.*_(page|screens|source|clients))$")
+    if(kind STREQUAL "sim" OR "${kind}/${name}" MATCHES "^(lint/format|compat/draco_drasi|e2e/.*_(page|screens|source|clients))$")
         set_tests_properties(${kind}/${name} PROPERTIES COST 200)
     elseif(kind MATCHES "^(e2e|integration|interop|compat)$")
         set_tests_properties(${kind}/${name} PROPERTIES COST 50)

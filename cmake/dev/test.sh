@@ -11,7 +11,10 @@ tests_left=0     # by a quick run
 release_tests=() # options of ctest that choose among the tests of the release build
 sanitized=sanitized # the label of the end-to-end tests that run under ASan
 unsanitized='.*planted' # the simulations that do not
-too_long_for_ci='^(packages/(real_programs|ports|mixed)|e2e/machine_loss/.*)$'
+too_long_for_ci='^(packages/(real_programs|ports|mixed)|e2e/machine_loss/.*'
+too_long_for_ci+='|e2e/foreign_debezium/real_debezium|e2e/visitors/slow_clients_keep_their_calls'
+too_long_for_ci+='|e2e/way_out/.*_0_9_has_filled|e2e/delete_prefix/it_waits_for_the_last_old_node' # they build 0.9.0
+too_long_for_ci+='|integration/(rpc_drain.*|fuse-haproxy-agree))$' # CI runs these under ASan
 
 # run_tests PRESET [options of ctest that select tests…]
 run_tests() {

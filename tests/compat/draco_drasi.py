@@ -382,6 +382,8 @@ def drasi_goes_on(api, rows):
 def data_of_earlier_releases_opens_whole(running):
     archives = sorted(glob.glob(f"{HERE}/*/draco-drasi/*.tar.xz"))
     check(archives, f"there are {len(archives)} sets of stored data")
+    of_releases = [f"{HERE}/{commit}/draco-drasi/killed.tar.xz"
+                   for commit in Path(HERE, "releases.txt").read_text("ascii").split()]
     keys = running.directory("keys")
     place_rsa_key(keys, "0")
     for archive in archives:
@@ -415,7 +417,7 @@ def data_of_earlier_releases_opens_whole(running):
         if "either" in expected:
             alarms_go_on(hub, api)
         drasi_goes_on(api, expected["rows"])
-        if "stopping" in expected and (ALL or archive.endswith("killed.tar.xz")):  # it waits for a lease
+        if "stopping" in expected and (ALL or archive in of_releases):  # it waits for a lease
             stopping_goes_on(hub, expected["stopping"])
         hub.node.stop()
         api.node.stop()
