@@ -150,7 +150,9 @@ static void close_on(struct fuse_haproxy *h)
         return;
     }
     if (h->options.stop_with_us) {
-        h->main.stop = h->master.pid;
+        bool is_lost = h->master.pid == 0 && h->lost.pid != 0 &&
+                       fuse_process_lives(h->lost.pid, &h->lost.start_time);
+        h->main.stop = is_lost ? h->lost.pid : h->master.pid;
         haproxy_job_post(h, &h->main, work_stop, on_stopped);
         return;
     }

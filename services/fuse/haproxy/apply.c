@@ -79,6 +79,10 @@ static void on_looked(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
     bool was = h->master.pid == job->master.pid && h->master.pid != 0;
     h->phase = FUSE_HAPROXY_IDLE;
     h->must_look = false;
+    if (h->master.pid != 0 && job->master.pid == 0) {
+        h->lost.pid = h->master.pid;
+        h->lost.start_time = h->start_time;
+    }
     h->master = job->master;
     if (h->master.pid == 0) {
         haproxy_forget(h);

@@ -101,10 +101,14 @@ struct fuse_haproxy {
     struct fuse_master master; /* pid 0 = none runs */
     unsigned long long start_time;
     int64_t connected_ns;
-    uint64_t started_ns;    /* the last start by us */
-    uint64_t look_at_ns;    /* earliest next inspection */
-    unsigned deaf_looks;    /* consecutive inspections without an answer */
-    pid_t given_up;         /* an unresponsive master that was asked to stop */
+    uint64_t started_ns; /* the last start by us */
+    uint64_t look_at_ns; /* earliest next inspection */
+    unsigned deaf_looks; /* consecutive inspections without an answer */
+    pid_t given_up;      /* an unresponsive master that was asked to stop */
+    struct {
+        pid_t pid;
+        unsigned long long start_time;
+    } lost; /* a master that could no longer be found by its files, but may live and serve */
     bool must_look;         /* HAProxy's state is unknown */
     struct fuse_plan *plan; /* the running configuration; NULL = none of ours */
     struct fuse_live *live;
