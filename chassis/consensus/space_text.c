@@ -94,7 +94,8 @@ static void append_full_voters(const struct chassis_consensus *n, struct chassis
         }
     }
     peer_foreach (p, n) {
-        if (out->len != 0 && !p->up && node_votes(n, p->member->id)) {
+        if (out->len != 0 && !p->up && p->member->id != n->identity.id &&
+            node_votes(n, p->member->id)) {
             chassis_buf_printf(out, ", and '%s' is not connected", p->member->name);
         }
     }

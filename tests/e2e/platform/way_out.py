@@ -181,7 +181,7 @@ def refused_by_full_followers(running, kind):
     first = wait_for("a refusal", nodes.write)
     check(names in first, f"the first refusal names the nodes: {first}")
     wait_for("a definite refusal", lambda: (text := nodes.write()) and "not confirmed" not in text)
-    check(names in nodes.write(), "so do the next")
+    check(names in (text := nodes.write()) and "not connected" not in text, f"so do the next: {text}")
     return nodes, leader, names
 
 
