@@ -82,7 +82,10 @@ static int open_secret(struct runtime_cluster *k, struct chassis_error *err)
 {
     const struct chassis_settings *s = &k->c->settings;
     cluster_secret_path(s, k->secret_file, sizeof k->secret_file);
-    int rc = read_secret(k->c, k->secret_file, creates_secret(s), err);
+    char identity[sizeof k->directory + sizeof "/identity"];
+    snprintf(identity, sizeof identity, "%s/identity", k->directory);
+    bool is_new = access(identity, F_OK) != 0; /* else a new secret could only be a wrong one */
+    int rc = read_secret(k->c, k->secret_file, is_new && creates_secret(s), err);
     if (rc != 0) {
         chassis_error_wrap(err, "raft.secret_file must name the cluster's secret");
         return rc;

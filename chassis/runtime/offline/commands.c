@@ -7,12 +7,12 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "config/yaml.h"
 #include "consensus/recovery/verify.h"
 #include "os/disk.h"
 #include "os/files.h"
 #include "runtime/arguments.h"
 #include "runtime/internal.h"
+#include "runtime/offline/project.h"
 
 void offline_fault(const char *text, void *job)
 {
@@ -35,7 +35,8 @@ static void report_key_file(struct offline_job *job, int rc, const struct chassi
     if (rc == CHASSIS_CORRUPT) {
         offline_fault(chassis_error_text(err), job);
     } else if (rc != 0) {
-        printf("not checked: %s\n", chassis_error_text(err));
+        fprintf(stderr, "warning: not checked, and a start may fail without it: %s\n",
+                chassis_error_text(err));
     }
 }
 
@@ -73,6 +74,11 @@ static int verify(const struct offline_storage *storage, struct offline_job *job
         fprintf(stderr,
                 "no data in '%s': name the node's directory with --service.data_directory\n",
                 directory == job->consensus ? job->data_directory : directory);
+        return 1;
+    }
+    if (access(job->consensus, W_OK) != 0 && errno != ENOENT) { /* its files open for writing */
+        fprintf(stderr, "cannot check '%s': %s; check a copy that can be written\n", job->consensus,
+                chassis_status_text(-errno));
         return 1;
     }
     int rc = disk->ops->lock(disk, directory, &lock);
@@ -155,58 +161,26 @@ static int restore_input(const struct offline_storage *storage, struct offline_j
     return rc;
 }
 
-static bool lists_services(const char *path)
+/* Comes before the refusal of existing data, whose advice is to move them away. */
+static int check_node_is_stopped(const char *directory, struct chassis_error *err)
 {
-    struct chassis_yaml *yaml;
-    struct chassis_error ignored = {0};
-    if (chassis_yaml_load(path, &yaml, &ignored) != 0) {
-        return true; /* a project with a typo is still one */
+    struct chassis_disk *disk = chassis_disk_posix();
+    struct chassis_file *lock;
+    int rc = disk->ops->lock(disk, directory, &lock);
+    if (rc == 0) {
+        disk->ops->close(lock);
     }
-    bool lists = chassis_yaml_get(chassis_yaml_root(yaml), "services") != NULL;
-    chassis_yaml_free(yaml);
-    return lists;
-}
-
-/* Finds the project that `dctl run` would run here, that of the nearest draft.yaml. Its folder is
- * given as "", "../", "../../" and so on. */
-static bool find_project(struct chassis_buf *ret_folder)
-{
-    char here[PATH_MAX], path[PATH_MAX + sizeof "/draft.yaml"];
-    if (getcwd(here, sizeof here) == NULL) {
-        return false;
-    }
-    for (char *end = strchr(here, '\0'); end != NULL; end = strrchr(here, '/')) {
-        *end = '\0';
-        snprintf(path, sizeof path, "%s/draft.yaml", here);
-        if (access(path, F_OK) == 0) {
-            return lists_services(path);
-        }
-        chassis_buf_append_str(ret_folder, "../");
-    }
-    return false;
-}
-
-/* Refuses the default data directory in a project. `dctl run` gives each service another one, so
- * the project would start empty. The advice is a relative path, whose parents are created. */
-static int check_directory_is_meant(const struct offline_job *job, struct chassis_error *err)
-{
-    static const char key[] = "service.data_directory";
-    struct chassis_buf project = {0};
-    int rc = 0;
-    if (runtime_origin(job->c->config, key, strlen(key)) == NULL && find_project(&project)) {
-        rc = chassis_error_set(err, CHASSIS_CONFIG,
-                               "in a project, dctl run does not read the default data directory: "
-                               "give --%s=%.*sdata/%s",
-                               key, CHASSIS_VIEW_ARG(chassis_buf_view(&project)), job->c->name);
-    }
-    chassis_buf_fini(&project);
-    return rc;
+    return rc != -EBUSY
+               ? 0
+               : chassis_error_set(err, rc, "'%s' is in use by another process: stop it first",
+                                   directory);
 }
 
 static int restore(const struct offline_storage *storage, struct offline_job *job)
 {
     struct chassis_error err = {0};
-    int rc = check_directory_is_meant(job, &err);
+    int rc = offline_check_project(job, &err);
+    rc = rc == 0 ? check_node_is_stopped(job->consensus, &err) : rc;
     if (rc == 0) {
         rc = strcmp(job->file, "-") == 0 ? restore_input(storage, job, &err)
                                          : storage->restore(job, &err);
@@ -231,6 +205,14 @@ int offline_run(struct chassis *c, const struct offline_storage *storage, const 
     }
     if (job.file == NULL && !verifies) {
         return chassis_run(c);
+    }
+    if (job.file != NULL && verifies) {
+        fprintf(stderr,
+                "%s: --verify checks a data directory, and --restore checks its file by itself: "
+                "give one of them\n",
+                c->name);
+        runtime_free(c);
+        return 2;
     }
     int code = runtime_load(c);
     if (code < 0) {

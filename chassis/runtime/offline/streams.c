@@ -36,7 +36,8 @@ static int restore_journal(struct offline_job *job,
     }
     if (is_member(job)) {
         return chassis_error_set(err, CHASSIS_ALREADY_EXISTS,
-                                 "'%s' holds a node of a cluster: move it and '%s' away first",
+                                 "'%s' holds a node of a cluster: if it is this service's, move it "
+                                 "and '%s' away first; else give another service.data_directory",
                                  job->consensus, journal.directory);
     }
     int rc = journal.disk->ops->mkdir(journal.disk, job->data_directory);

@@ -177,7 +177,7 @@ static int verify_secret(struct chassis *c, void *data, struct chassis_error *er
     secret_path(chassis_runtime_settings(c), data, path);
     int rc = chassis_auth_secret_open(path, false, &secret, err);
     chassis_secret_wipe(&secret);
-    return rc == -ENOENT ? 0 : rc;
+    return rc != 0 ? chassis_error_wrap(err, "catalyst.devices.secret") : 0;
 }
 
 static int start_listener(struct cat_device_port *p, struct chassis_error *err)

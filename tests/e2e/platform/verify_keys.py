@@ -4,6 +4,7 @@ from pathlib import Path
 
 import lib  # noqa: F401
 from e2e import check, main, processes, run, wait_for
+from small_disk import skip_without_root
 
 FILES = {"blueprint": ["node.key"], "catalyst": ["devices.secret"], "draco": ["keys/0.pem", "keys/0.secret"],
          "drasi": []}
@@ -17,7 +18,7 @@ def expect_damage(node, file, content):
     sound = file.read_bytes()
     file.write_bytes(content)
     done = verify(node)
-    check(done.code == 1 and f"damaged: '{file}'" in done.out and "sound: " not in done.out, done.out)
+    check(done.code == 1 and f"'{file}'" in done.out and "sound: " not in done.out, done.out)
     check(file.read_bytes() == content, "it is left as it is")
     file.write_bytes(sound)
 
@@ -37,8 +38,20 @@ def each_key_file_is_read(running):
         for file in files:
             file.unlink()
         done = verify(node)
-        check(done.code == 0 and "not checked: " in done.out, f"a copy without them: {done.out}")
+        check(done.code == 0 and "not checked" in done.err, f"a copy without them: {done.err}")
+        start = run([f"{processes.BIN}/{program}", *node.argv()[1:]])
+        check(start.code != 0 and str(files[0]) in start.err, "the start names the missing secret")
         check(not any(file.exists() for file in files), "none is made")
 
 
-main(each_key_file_is_read)
+def a_disk_that_cannot_be_written_is_not_called_damaged(running):
+    skip_without_root()
+    node = running.service("blueprint")
+    node.stop()
+    done = run(["unshare", "--mount", "sh", "-c",
+                'mount --bind -o ro "$0" "$0" && exec "$@"', node.data,
+                f"{processes.BIN}/blueprint", "--verify", *node.argv()[1:]])
+    check(done.code == 1 and "cannot check" in done.err and "damaged" not in done.out, done.out + done.err)
+
+
+main(each_key_file_is_read, a_disk_that_cannot_be_written_is_not_called_damaged)
