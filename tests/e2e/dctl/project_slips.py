@@ -1,9 +1,14 @@
 #!/usr/bin/python3
 """Slips in a project of `dctl run`: each gets a message that says what to do, and that works."""
+import os
 import re
+import shutil
+import signal
+import socket
+from pathlib import Path
 
 import lib  # noqa: F401
-from e2e import check, main, processes, run
+from e2e import check, main, processes, run, wait_for
 from project import Project
 
 YAML = """\
@@ -11,7 +16,7 @@ name: slips
 endpoint: 127.0.0.1:{0}
 services:
   - {{name: blueprint, command: blueprint --service.network.bind_port={0}, ports: auto}}
-  - {{name: catalyst, command: catalyst, ports: auto}}
+  - {{name: broker, command: [catalyst], ports: auto}}
 """
 
 
@@ -46,38 +51,91 @@ def a_restore_goes_where_dctl_run_reads(running):
                   not (folder / "data/journal").exists(), f"the default is refused: {refused.err}")
         option = re.search(r"--service\.data_directory=\S+", refused.err)[0]
         done = call(folder, service, "--restore", file, option)
-        check(done.code == 0, f"{option} is accepted {done.err}")
+        check(done.code == 0 and done.err == "", f"{option} is accepted {done.err}")
     new.run().healthy()
     check("teal" in ask(new, "kv", "get", "colour"), "the project has the record")
     check("paid" in ask(new, "events", "consume", "--until-end"), "and the event")
 
 
-def a_context_is_no_project(running):
-    source, context = make_project(running), Project(running)
+def only_a_directory_that_is_not_read_is_refused(running):
+    source, file = make_project(running), f"{running.directory('saved')}/state.draft"
     source.run().healthy()
-    ask(source, "cluster", "backup", f"{context.folder}/state.draft")
-    context.write("draft.yaml", "endpoint: 127.0.0.1:2221\n")
-    done = call(context.folder, "blueprint", "--restore", "state.draft")
-    check(done.code == 0 and (context.folder / "data/consensus").exists(), f"the default holds {done.err}")
+    ask(source, "cluster", "backup", file)
+
+    def restore(services, *options):
+        project = Project(running)
+        project.write("draft.yaml", f"endpoint: 127.0.0.1:2221\n{services}")
+        return call(project.folder, "blueprint", "--restore", file, *options)
+    for services in ("", "services: [{name: b, command: blueprint}]",
+                     "services: [{name: b, command: blueprint --config b.yaml, ports: auto}]",
+                     "services: [{name: b, command: blueprint --service.data_directory=./data/}]"):
+        done = restore(services)
+        check(done.code == 0 and done.err == "", f"the default may be meant: {services} {done.err}")
+    services = "services: [{name: b, command: /usr/bin/draft-blueprint --service.data-directory state}]"
+    done = restore(services)
+    check(done.code == 2 and "--service.data_directory=state\n" in done.err, done.err)
+    done = restore(services, "--service.data_directory=data")
+    check(done.code == 0 and "warning: dctl run does not read 'data'" in done.err, done.err)
+
+
+def slips_with_a_backup_are_named(running):
+    project = make_project(running)
+    project.run().healthy()
+    done = call(project.folder, "dctl", "cluster", "backup", "catalyst")
+    check(done.code == 0 and "give --service catalyst" in done.err, done.err)
+    restore = ["blueprint", "--restore", "catalyst", "--service.data_directory=data/blueprint"]
+    check("stop it first" in call(project.folder, *restore).err, "a running node's data are not to be moved")
+    done = call(running.directory("empty"), *restore[:2], f"{project.folder}/catalyst", "--verify")
+    check(done.code == 2 and "give one of them" in done.err, f"--verify restores nothing: {done.err}")
 
 
 def a_second_run_says_that_the_first_is_running(running):
     project = make_project(running)
+    project.edit("draft.yaml", "[catalyst]", "[catalyst, --service.data_directory=events]")
     project.run().healthy()
-    for name, options in ("blueprint", []), ("catalyst", ["--services", "catalyst"]):
+    for name, options in ("blueprint", []), ("broker", ["--services", "broker"]):
         second = call(project.folder, "dctl", "run", *options)
         check(second.code == 1 and f"{name} is already running" in second.err, second.err)
     ask(project, "kv", "set", "first", "is well")
+    beside = Project(running, project.folder)
+    beside.write("test.yaml", YAML.format(processes.free_port()).replace(
+        "blueprint --", "blueprint --service.data_directory=data/test --"))
+    beside.run("-f", "test.yaml", "--services", "blueprint").healthy()
+
+
+def haproxy_ends_with_a_run_whose_data_were_removed(running):
+    project, port, folder = make_project(running), processes.free_port(), running.directory("haproxy")
+    fuse = (f"fuse --fuse.listener.port={port} --fuse.haproxy.enabled --fuse.haproxy.stop "
+            f"--fuse.haproxy.directory={folder}/h")
+    project.edit("draft.yaml", "  - {name: broker", f"  - {{name: fuse, command: {fuse}, ports: auto}}\n"
+                 "  - {name: broker")
+    broker = int(re.search(r"broker +\| -- started as process (\d+)", project.run().healthy())[1])
+    ask(project, "routes", "add", "a", "--prefix", "/readyz", "--service", "catalyst")
+    project.until('has a new configuration","routes":1')
+    master = int(Path(folder, "h/haproxy.pid").read_text("ascii"))
+    shutil.rmtree(f"{folder}/h")
+    os.kill(broker, signal.SIGTERM)  # Fuse tries to tell HAProxy
+    project.until("cannot check a configuration of haproxy")
     project.stop()
-    project.run().healthy()
+    try:
+        wait_for("the end of HAProxy", lambda: not is_listening(port))
+    finally:
+        if is_listening(port):
+            os.kill(master, signal.SIGTERM)
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 def a_command_before_the_start_names_blueprint(running):
     project = make_project(running)
     for words in ("kv", "set", "a", "b"), ("streams", "list"):
         done = call(project.folder, "dctl", *words)
-        check(done.code == 4 and "is blueprint running? In a project, dctl run" in done.err, done.err)
+        check(done.code == 4 and "is blueprint running at that address? dctl run" in done.err, done.err)
 
 
-main(a_restore_goes_where_dctl_run_reads, a_context_is_no_project,
-     a_second_run_says_that_the_first_is_running, a_command_before_the_start_names_blueprint)
+main(a_restore_goes_where_dctl_run_reads, only_a_directory_that_is_not_read_is_refused,
+     slips_with_a_backup_are_named, a_second_run_says_that_the_first_is_running,
+     haproxy_ends_with_a_run_whose_data_were_removed, a_command_before_the_start_names_blueprint)

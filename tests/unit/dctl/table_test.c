@@ -96,7 +96,7 @@ static void a_wrong_command_or_option_is_told_the_nearest(void **state)
         {{"verify"}, "did you mean 'cluster verify'?"},
         {{"backup", "file"}, "did you mean 'machine backup', or 'cluster backup'?"},
         {{"restore"}, "did you mean 'machine restore', or"},
-        {{"cluster", "restore"}, "blueprint --restore FILE"},
+        {{"cluster", "restore"}, "option --restore FILE"},
         {{"rn"}, "did you mean 'run'?"},
         {{"kv", "list", "--endpont=x"}, "did you mean '--endpoint'?"},
         {{"kv", "del", "-x"}, "a value that begins with '-' goes behind --"},

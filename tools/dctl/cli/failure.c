@@ -45,7 +45,9 @@ static void advise_tls(struct dctl *d, const char *text)
 static void advise_start(struct dctl *d, const char *text)
 {
     if (d->platform_service != NULL && strstr(text, "Connection refused") != NULL) {
-        dctl_printf(d->err, "dctl: is %s running? In a project, dctl run starts it\n",
+        dctl_printf(d->err,
+                    "dctl: is %s running at that address? dctl run starts it, and --endpoint names "
+                    "another\n",
                     d->platform_service);
     }
 }

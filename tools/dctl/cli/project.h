@@ -100,7 +100,7 @@ const char *const *dctl_service_words(struct chassis_arena *arena, const struct 
 #define DCTL_SYSTEM_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 /* PATH of the service's `environment`; NULL without. */
 const char *dctl_service_path(const struct dctl_service *s);
-/* The data directory in its `environment`; NULL if only its configuration file has one. */
+/* The data directory that its command or its `environment` names; NULL without. */
 const char *dctl_service_data(struct chassis_arena *arena, const struct dctl_service *s);
 /* Its program, looked for in that PATH, in the folder `platform`, then in dctl's PATH; else NULL. */
 const char *dctl_service_program(struct chassis_arena *arena, const struct dctl_service *s,

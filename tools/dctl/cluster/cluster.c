@@ -309,6 +309,20 @@ static int print_backup(struct dctl *d, struct chassis_error *err)
     return 0;
 }
 
+/* In `cluster backup catalyst`, the last word is the file. */
+static void warn_of_service_as_file(struct dctl *d, const char *file)
+{
+    bool is_blueprint = !dctl_flag(d, "service") && !dctl_flag(d, "endpoint");
+    for (const char *const *name = dctl_replicated_services + 1; *name != NULL; name++) {
+        if (is_blueprint && strncmp(file, *name, strlen(*name)) == 0) {
+            dctl_printf(
+                d->err,
+                "dctl: warning: '%s' is a backup of blueprint; for one of %s, give --service %s\n",
+                file, *name, *name);
+        }
+    }
+}
+
 static int cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     if (strcmp(argv[0], "-") == 0) {
@@ -331,6 +345,7 @@ static int cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_erro
     if (rc != 0) {
         return chassis_error_wrap(err, "back up to '%s'", argv[0]);
     }
+    warn_of_service_as_file(d, argv[0]);
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "file", argv[0]);
     dctl_add_u64(&d->arena, map, "bytes", saved.bytes);

@@ -266,7 +266,7 @@ static unsigned word_distance(const char *ours, const char *given)
     return chassis_config_distance(ours, given);
 }
 
-#define RESTORES "'machine restore', or 'draft-blueprint --restore FILE'"
+#define RESTORES "'machine restore', or a service's own option --restore FILE"
 
 /* What people try, and what does it. */
 static const char *const guesses[][2] = {

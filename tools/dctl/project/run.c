@@ -180,10 +180,11 @@ static int check_data_are_free(struct dctl *d, const struct dctl_project *p,
         const char *data = dctl_service_data(&d->arena, s);
         for (size_t i = 0; data != NULL && i < ARRAY_LEN(locked); i++) {
             if (stays_locked(DCTL_TEXT(d, "%s/%s", data, locked[i]))) {
-                return chassis_error_set(err, CHASSIS_ALREADY_EXISTS,
-                                         "%s is already running with '%s': stop the other dctl "
-                                         "run, or choose other services with --services",
-                                         s->name, data);
+                return chassis_error_set(
+                    err, CHASSIS_ALREADY_EXISTS,
+                    "%s is already running with '%s': stop the other dctl run, or the process that "
+                    "a killed one has left (see lslocks)",
+                    s->name, data);
             }
         }
     }
