@@ -206,6 +206,7 @@ cmd_test() {
         if [ "$DRAFT_ALL" = 1 ] && [ -z "$pattern" ]; then
             run_script ./dev sim --seeds 2000
             run_script ./dev build dev # no other test compiles without the optimizer and with -Werror
+            run_script ./dev build fuzz # nor with clang
             containers_test ""
             clean_debian_test trixie --full
         fi
