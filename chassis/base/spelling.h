@@ -27,4 +27,17 @@ static inline bool spelling_same(const char *a, const char *b)
     return strlen(a) == strlen(b) && spelling_same_part(a, b, strlen(a));
 }
 
+/* The value of the option `name` among `words`, which end with NULL. The last one counts. */
+static inline const char *spelling_find_option(const char *const *words, const char *name,
+                                               const char *otherwise)
+{
+    size_t len = strlen(name);
+    for (; *words != NULL; words++) {
+        if (strcspn(*words, "=") == len && spelling_same_part(*words, name, len)) {
+            otherwise = (*words)[len] == '=' ? *words + len + 1 : words[1];
+        }
+    }
+    return otherwise;
+}
+
 #endif

@@ -208,11 +208,8 @@ int offline_run(struct chassis *c, const struct offline_storage *storage, const 
     }
     if (job.file != NULL && verifies) {
         fprintf(stderr,
-                "%s: --verify checks a data directory, and --restore checks its file by itself: "
-                "give one of them\n",
+                "%s: warning: --verify is ignored: --restore checks the file, and restores it\n",
                 c->name);
-        runtime_free(c);
-        return 2;
     }
     int code = runtime_load(c);
     if (code < 0) {

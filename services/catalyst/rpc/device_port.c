@@ -172,11 +172,15 @@ static int validate_host_and_secret(struct chassis *c, void *data, struct chassi
 
 static int verify_secret(struct chassis *c, void *data, struct chassis_error *err)
 {
+    const struct cat_device_port *p = data;
     char path[PATH_MAX];
     struct chassis_buf secret = {0};
     secret_path(chassis_runtime_settings(c), data, path);
     int rc = chassis_auth_secret_open(path, false, &secret, err);
     chassis_secret_wipe(&secret);
+    if (rc == -ENOENT && p->port == 0) {
+        return 0; /* it is made for the first device */
+    }
     return rc != 0 ? chassis_error_wrap(err, "catalyst.devices.secret") : 0;
 }
 

@@ -62,19 +62,26 @@ def only_a_directory_that_is_not_read_is_refused(running):
     source.run().healthy()
     ask(source, "cluster", "backup", file)
 
-    def restore(services, *options):
+    def restore(entry, *options):
         project = Project(running)
-        project.write("draft.yaml", f"endpoint: 127.0.0.1:2221\n{services}")
+        project.write("draft.yaml", f"services: [{{name: b, {entry}}}]" if entry else "name: context")
+        project.write("config.yaml", "service: {logging: {level: warn}}")
+        project.write("own.yaml", "service: {data-directory: own}")
+        (project.folder / "link").symlink_to(".")
         return call(project.folder, "blueprint", "--restore", file, *options)
-    for services in ("", "services: [{name: b, command: blueprint}]",
-                     "services: [{name: b, command: blueprint --config b.yaml, ports: auto}]",
-                     "services: [{name: b, command: blueprint --service.data_directory=./data/}]"):
-        done = restore(services)
-        check(done.code == 0 and done.err == "", f"the default may be meant: {services} {done.err}")
-    services = "services: [{name: b, command: /usr/bin/draft-blueprint --service.data-directory state}]"
-    done = restore(services)
-    check(done.code == 2 and "--service.data_directory=state\n" in done.err, done.err)
-    done = restore(services, "--service.data_directory=data")
+    option = "--service.data_directory"
+    for entry in ("", "command: blueprint", f"command: blueprint {option}  ./link/data/",
+                  f"command: blueprint {option}=old {option}=data, ports: auto",
+                  "command: blueprint, ports: auto, environment: {DRAFT_SERVICE_DATA_DIRECTORY: data}"):
+        done = restore(entry)
+        check(done.code == 0 and done.err == "", f"the default is read: {entry} {done.err}")
+    for entry, read in {"command: /usr/bin/draft-blueprint --service.data-directory state": "state",
+                        f"command: [blueprint, {option}=my data]": "my data",
+                        "command: blueprint --config own.yaml, ports: auto": "own",
+                        "command: blueprint, ports: auto": "data/b"}.items():
+        done = restore(entry)
+        check(done.code == 2 and f"{option}={read}\n" in done.err, done.err)
+    done = restore(entry, f"{option}=data")
     check(done.code == 0 and "warning: dctl run does not read 'data'" in done.err, done.err)
 
 
@@ -86,7 +93,10 @@ def slips_with_a_backup_are_named(running):
     restore = ["blueprint", "--restore", "catalyst", "--service.data_directory=data/blueprint"]
     check("stop it first" in call(project.folder, *restore).err, "a running node's data are not to be moved")
     done = call(running.directory("empty"), *restore[:2], f"{project.folder}/catalyst", "--verify")
-    check(done.code == 2 and "give one of them" in done.err, f"--verify restores nothing: {done.err}")
+    check(done.code == 0 and "--verify is ignored" in done.err, done.err)
+    project.stop()
+    done = call(project.folder, "catalyst", "--verify", "--service.data_directory=data/broker")
+    check(done.code == 0 and done.err == "", f"a Catalyst without devices lacks no secret {done.err}")
 
 
 def a_second_run_says_that_the_first_is_running(running):

@@ -52,23 +52,11 @@ static const char *absolute(struct chassis_arena *arena, const struct dctl_servi
     return path[0] == '/' ? path : chassis_arena_printf(arena, "%s/%s", s->directory, path);
 }
 
-/* The value of an option of its command, else `otherwise`. The last one counts. */
-static const char *find_option(const struct dctl_service *s, const char *name,
-                               const char *otherwise)
-{
-    size_t len = strlen(name);
-    for (const char *const *word = s->argv + 1; *word != NULL; word++) {
-        if (strcspn(*word, "=") == len && spelling_same_part(*word, name, len)) {
-            otherwise = (*word)[len] == '=' ? *word + len + 1 : word[1];
-        }
-    }
-    return otherwise;
-}
-
 const char *dctl_service_data(struct chassis_arena *arena, const struct dctl_service *s)
 {
-    const char *path = find_option(s, "--service.data_directory",
-                                   value_of(s->environment, "DRAFT_SERVICE_DATA_DIRECTORY="));
+    const char *path =
+        spelling_find_option(s->argv + 1, "--service.data_directory",
+                             value_of(s->environment, "DRAFT_SERVICE_DATA_DIRECTORY="));
     return path != NULL ? absolute(arena, s, path) : NULL;
 }
 
@@ -114,7 +102,8 @@ const char *const *dctl_service_words(struct chassis_arena *arena, const struct 
 const char *dctl_service_config_file(struct chassis_arena *arena, const struct dctl_service *s)
 {
     const char *file = value_of(s->environment, "DRAFT_CONFIG=");
-    file = find_option(s, "--config", file != NULL ? file : getenv("DRAFT_CONFIG"));
+    file =
+        spelling_find_option(s->argv + 1, "--config", file != NULL ? file : getenv("DRAFT_CONFIG"));
     return absolute(arena, s, file != NULL && file[0] != '\0' ? file : "config.yaml");
 }
 
