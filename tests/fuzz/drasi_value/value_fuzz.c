@@ -17,7 +17,9 @@ static void round_trip(struct drs_value value, struct chassis_arena *arena)
             drs_value_same(drs_key_decode(&in, NULL, arena), drs_value_canonical(value, arena)));
     }
     CHASSIS_ASSERT(!in.bad && chassis_reader_left(&in) == 0);
-    if (drs_is_time(value) || value.type == DRS_DURATION) {
+    /* Only a query's table of zones turns a zone's name into an offset. */
+    bool has_zone = value.type == DRS_DATETIME && value.time.zone != NULL;
+    if ((drs_is_time(value) && !has_zone) || value.type == DRS_DURATION) {
         chassis_buf_clear(&bytes);
         drs_time_print(value, &bytes);
         CHASSIS_ASSERT(
