@@ -144,6 +144,8 @@ def a_drain_waits_for_background_work_and_then_cancels_it(running):
 def a_stop_before_ready_lets_requests_finish(running):
     gate = Path(running.directory("gate"), "open")
     service = serving(running, ["--service.drain_grace=60s"], SERVING_READY=str(gate)).spawn().listening()
+    wait_for("the last stage, since an earlier stop gives the boot up",
+             lambda: "asked whether it is ready" in service.output())
     request = post(service, "Sleep", 1500)
     wait_for("the handler", lambda: service.metric("draft_rpc_server_wait_seconds_count"))
     service.server.process.send_signal(signal.SIGTERM)

@@ -230,6 +230,7 @@ void setup(struct chassis *c)
 /* Keeps the boot between listening and ready until the file is there. */
 static bool may_be_ready(void *path)
 {
+    fputs("asked whether it is ready\n", stderr);
     for (int i = 0; i < 30000 && access(path, F_OK) != 0; i++) {
         sleep_ns(CHASSIS_NS_PER_MS);
     }
