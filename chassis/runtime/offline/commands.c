@@ -176,15 +176,20 @@ static int check_node_is_stopped(const char *directory, struct chassis_error *er
                                    directory);
 }
 
+static int check_and_restore(const struct offline_storage *storage, struct offline_job *job,
+                             struct chassis_error *err)
+{
+    if (offline_check_project(job, err) != 0 || check_node_is_stopped(job->consensus, err) != 0) {
+        return err->code;
+    }
+    return strcmp(job->file, "-") == 0 ? restore_input(storage, job, err)
+                                       : storage->restore(job, err);
+}
+
 static int restore(const struct offline_storage *storage, struct offline_job *job)
 {
     struct chassis_error err = {0};
-    int rc = offline_check_project(job, &err);
-    rc = rc == 0 ? check_node_is_stopped(job->consensus, &err) : rc;
-    if (rc == 0) {
-        rc = strcmp(job->file, "-") == 0 ? restore_input(storage, job, &err)
-                                         : storage->restore(job, &err);
-    }
+    int rc = check_and_restore(storage, job, &err);
     if (rc == 0) {
         return 0;
     }
