@@ -52,10 +52,11 @@ static int by_time(const void *a, const void *b)
 
 /* It lived at least until its last report. Instances that were started together must not count as
  * each other's successors, unless they have the same address or the first had expired by then. */
-static uint64_t last_alive_ns(const struct survey_process *p, const struct survey_process *end)
+static uint64_t last_alive_ns(const struct judge *j, const struct survey_process *p,
+                              const struct survey_process *end)
 {
-    uint64_t alive_ns =
-        p->reported_ns != 0 ? p->reported_ns : p->left_ns - MIN(p->left_ns, SILENCE_NS);
+    uint64_t gone_ns = p->left_ns != 0 ? p->left_ns : j->facts->time_ns;
+    uint64_t alive_ns = p->reported_ns != 0 ? p->reported_ns : gone_ns - MIN(gone_ns, SILENCE_NS);
     alive_ns = MAX(alive_ns, p->joined_ns + TOGETHER_NS);
     alive_ns = p->left_ns != 0 ? MIN(alive_ns, p->left_ns) : alive_ns;
     for (const struct survey_process *next = p + 1; next != end && next->joined_ns <= alive_ns;
@@ -67,6 +68,14 @@ static uint64_t last_alive_ns(const struct survey_process *p, const struct surve
     return alive_ns;
 }
 
+/* A process from a backup does not answer and has never reported to this leader. It would expire
+ * only after its time to live. */
+static bool is_dead(const struct survey_process *p, enum state state)
+{
+    return state == EXPIRED || state == REPLACED ||
+           (state == SILENT && p->joined_ns != 0 && p->reported_ns == 0);
+}
+
 /* A process that restarts gets a new pid. So each one that joined after the last sign of life of
  * another takes the place of that one. */
 static void mark_replaced(struct judge *j, const struct survey_process *all, size_t n,
@@ -75,8 +84,8 @@ static void mark_replaced(struct judge *j, const struct survey_process *all, siz
     struct death *deaths = chassis_arena_alloc(j->arena, n * sizeof *deaths);
     size_t n_deaths = 0;
     for (size_t i = 0; i < n; i++) {
-        if (states[i] == EXPIRED || states[i] == REPLACED) {
-            deaths[n_deaths++] = (struct death){last_alive_ns(all + i, all + n), i};
+        if (is_dead(all + i, states[i])) {
+            deaths[n_deaths++] = (struct death){last_alive_ns(j, all + i, all + n), i};
         }
     }
     qsort(deaths, n_deaths, sizeof *deaths, by_time);

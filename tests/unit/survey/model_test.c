@@ -205,6 +205,17 @@ static void each_new_instance_replaces_one_that_died_before(void **state)
     assert_found("");
 }
 
+static void a_process_from_a_backup_is_replaced_before_it_expires(void **state)
+{
+    silence(&w.p[SHOP1]);
+    w.p[SHOP1].reported_ns = 0;
+    assert_found("instance-down/shop/p1");
+    add("shop", "p3", "h1:81")->joined_ns = NOW - 2 * S;
+    assert_found("");
+    w.p[SHOP1].reported_ns = NOW - 3 * S; /* it may be cut off only from us */
+    assert_found("instance-down/shop/p1");
+}
+
 static void instances_that_start_together_do_not_replace_each_other(void **state)
 {
     expire(&w.p[SHOP1], 60 * S);
@@ -543,6 +554,7 @@ int main(void)
         CASE(a_service_that_crashes_while_it_starts_is_down),
         CASE(texts_of_others_stay_text),
         CASE(each_new_instance_replaces_one_that_died_before),
+        CASE(a_process_from_a_backup_is_replaced_before_it_expires),
         CASE(instances_that_start_together_do_not_replace_each_other),
         CASE(an_instance_that_starts_after_an_early_expiry_is_the_successor),
         CASE(a_service_that_is_gone_fades),
