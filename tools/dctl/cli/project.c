@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/spelling.h"
 #include "base/view.h"
+#include "base/words.h"
 #include "config/yaml.h"
 #include "project.h"
 #include "base/host_port.h"
@@ -64,50 +65,17 @@ static const char *path_text(const struct reading *r, const struct chassis_yaml_
                            : chassis_arena_printf(r->arena, "%s/%s", root, value);
 }
 
-/* Reads the next word like a shell, without expansions. Both kinds of quotes protect white space. A
- * backslash escapes the next character; inside "" only " \ $ ` and a line end. False if a quote is
- * not closed. */
-static bool next_word(const char **text, char **out)
-{
-    char quote = 0;
-    const char *p = *text;
-    for (; *p != '\0' && (quote != 0 || strchr(" \t\n", *p) == NULL); p++) {
-        bool escape = *p == '\\' && p[1] != '\0' &&
-                      (quote == 0 || (quote == '"' && strchr("\"\\$`\n", p[1]) != NULL));
-        if (escape && *++p == '\n') {
-            continue; /* line continuation */
-        }
-        if (!escape && (quote != 0 ? *p == quote : *p == '"' || *p == '\'')) {
-            quote = quote != 0 ? 0 : *p;
-        } else {
-            *(*out)++ = *p;
-        }
-    }
-    *(*out)++ = '\0';
-    *text = p;
-    return quote == 0;
-}
-
-/* Skips white space and line continuations. */
-static const char *skip_space(const char *p)
-{
-    while (*p == ' ' || *p == '\t' || *p == '\n' || (p[0] == '\\' && p[1] == '\n')) {
-        p += *p == '\\' ? 2 : 1;
-    }
-    return p;
-}
-
 static int split_words(const struct reading *r, const struct chassis_yaml_node *n,
                        const char **words)
 {
     unsigned count = 0;
     char *out = chassis_arena_alloc(r->arena, strlen(n->text) + 1);
-    for (const char *p = skip_space(n->text); *p != '\0'; p = skip_space(p)) {
+    for (const char *p = words_skip_space(n->text); *p != '\0'; p = words_skip_space(p)) {
         if (count == DCTL_WORDS_MAX) {
             return wrong(r, n, "too many words", n->text);
         }
         words[count++] = out;
-        if (!next_word(&p, &out)) {
+        if (!words_read_next(&p, &out)) {
             return wrong(r, n, "a quote is not closed in", n->text);
         }
     }
