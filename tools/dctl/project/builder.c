@@ -156,6 +156,7 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
     struct builder *b = data;
     struct supervisor *s = b->voice.s;
     const char *name = job_at(b, b->at).name;
+    orphans_note(&s->orphans, child, false);
     b->child = NULL;
     if (s->draining) {
         chassis_cancel(s->executor, &b->timer);
@@ -202,7 +203,9 @@ static void run_job(struct builder *b, struct job job)
         b->child = NULL;
         voice_say(&b->voice, "the build cannot be started: %s", chassis_error_text(&err));
         end_round(b, BUILDER_BROKEN);
+        return;
     }
+    orphans_note(&s->orphans, b->child, true);
 }
 
 /* Starts the next build that is due, or ends the round. */

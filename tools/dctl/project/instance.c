@@ -199,6 +199,7 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
 {
     struct instance *in = data;
     char path[PATH_MAX];
+    orphans_note(&in->s->orphans, child, false);
     in->child = NULL;
     chassis_cancel(in->s->executor, &in->timer);
     if (in->started.auto_ports) {
@@ -307,6 +308,7 @@ void instance_start(struct instance *in)
         pause_or_end(in, true);
         return;
     }
+    orphans_note(&in->s->orphans, in->child, true);
     voice_say(&in->voice, "started as process %d", (int)chassis_child_pid(in->child));
     if (!in->service->once) {
         arm(in, on_probe_time, 1);

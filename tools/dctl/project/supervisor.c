@@ -303,9 +303,13 @@ int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options
         sigaddset(&ours, stop_signals[i]);
     }
     pthread_sigmask(SIG_BLOCK, &ours, NULL);
+    if (orphans_start(&s->orphans, &err) != 0) {
+        return dctl_fail(d, &err);
+    }
     if (health_prober_open(&s->prober, &err) != 0 ||
         chassis_loop_start("supervisor", &s->loop, &err) != 0) {
         health_prober_close(s->prober);
+        orphans_stop(&s->orphans);
         return dctl_fail(d, &err);
     }
     s->executor = chassis_loop_executor(s->loop);
@@ -319,6 +323,7 @@ int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options
     }
     health_prober_close(s->prober);
     chassis_loop_stop(s->loop);
+    orphans_stop(&s->orphans);
     if (s->announced && options->ready_file != NULL) {
         unlink(options->ready_file);
     }

@@ -84,6 +84,12 @@ struct builder {
     struct dctl_checksums checksums;
 };
 
+/* The process that stops the children if dctl is killed. */
+struct orphans {
+    pid_t pid;
+    int pipe;
+};
+
 struct supervisor {
     struct dctl *d;
     const struct dctl_supervisor_options *options;
@@ -95,6 +101,7 @@ struct supervisor {
     struct instance *instances;
     struct instance *in_turn; /* being replaced: the other healthy ones wait. NULL = none */
     struct builder builder;
+    struct orphans orphans;
     int name_width;
     bool announced, draining;
     uint64_t signal_ns;           /* of the first signal; 0 = none */
@@ -125,6 +132,11 @@ void instance_stop(struct instance *in); /* one that has a process */
 /* builder.c */
 void builder_start(struct supervisor *s);
 void builder_stop(struct builder *b); /* a build under way still has to end */
+
+/* orphans.c */
+int orphans_start(struct orphans *o, struct chassis_error *err); /* with the stop signals blocked */
+void orphans_note(struct orphans *o, const struct chassis_child *child, bool runs);
+void orphans_stop(struct orphans *o); /* when no child is left */
 
 /* supervisor_output.c */
 void voice_init(struct voice *voice, struct supervisor *s, const char *name, unsigned colour);

@@ -1,0 +1,98 @@
+/* Stops the processes that a killed dctl run leaves behind: see supervisor_internal.h.
+ *
+ * A forked process reads from a pipe which process groups start and end. When the pipe closes, it stops
+ * those that are left. PR_SET_PDEATHSIG would not do, because it reaches no child of a script.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "supervisor_internal.h"
+
+enum { PAUSE_MS = 50 };
+/* All instances, those that a changed project has removed, and a build. */
+enum { GROUPS_MAX = 2 * DCTL_SERVICES_MAX * DCTL_INSTANCES_MAX + 1 };
+
+struct groups {
+    pid_t ids[GROUPS_MAX];
+    size_t n;
+};
+
+/* A message is the id of a group that has started, or the negative of one that has ended. */
+static void follow_groups(int from, struct groups *g)
+{
+    pid_t id;
+    while (read(from, &id, sizeof id) == sizeof id) { /* no signal has a handler */
+        if (id > 0 && g->n < GROUPS_MAX) {
+            g->ids[g->n++] = id;
+        }
+        for (size_t i = 0; id < 0 && i < g->n; i++) {
+            if (g->ids[i] == -id) {
+                g->ids[i] = g->ids[--g->n];
+            }
+        }
+    }
+}
+
+/* Forgets the groups that are gone, because their ids may be used again. */
+static void signal_groups(struct groups *g, int signal)
+{
+    for (size_t i = g->n; i > 0; i--) {
+        if (kill(-g->ids[i - 1], signal) != 0) {
+            g->ids[i - 1] = g->ids[--g->n];
+        }
+    }
+}
+
+/* It has its own session and name, so that what kills dctl spares it. It holds no other descriptor, so
+ * that a reader of dctl's output sees its end. */
+static _Noreturn void reap_orphans(int from)
+{
+    struct groups g = {0};
+    (void)setsid();
+    (void)prctl(PR_SET_NAME, "draft-orphans");
+    (void)dup2(from, STDIN_FILENO);
+    closefrom(STDIN_FILENO + 1);
+    follow_groups(STDIN_FILENO, &g);
+    signal_groups(&g, SIGTERM);
+    for (unsigned ms = 0; g.n != 0 && ms < DCTL_GRACE_MS; ms += PAUSE_MS) {
+        usleep(PAUSE_MS * 1000);
+        signal_groups(&g, 0);
+    }
+    signal_groups(&g, SIGKILL);
+    _exit(0);
+}
+
+int orphans_start(struct orphans *o, struct chassis_error *err)
+{
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return chassis_error_code(err, -errno, "make a pipe");
+    }
+    *o = (struct orphans){.pid = fork(), .pipe = ends[1]};
+    if (o->pid == 0) {
+        reap_orphans(ends[0]);
+    }
+    int rc = o->pid < 0 ? chassis_error_code(err, -errno, "start a process") : 0;
+    close(ends[0]);
+    if (rc != 0) {
+        close(ends[1]);
+    }
+    return rc;
+}
+
+void orphans_note(struct orphans *o, const struct chassis_child *child, bool runs)
+{
+    pid_t id = runs ? chassis_child_pid(child) : -chassis_child_pid(child);
+    (void)!write(o->pipe, &id, sizeof id); /* it fails only if somebody has killed the reader */
+}
+
+void orphans_stop(struct orphans *o)
+{
+    (void)kill(o->pid, SIGKILL);
+    (void)waitpid(o->pid, NULL, 0);
+    close(o->pipe);
+}
