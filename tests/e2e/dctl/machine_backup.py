@@ -172,6 +172,7 @@ def a_damaged_archive_is_refused(running):
         whole = Path(good).read_bytes()
         for data, words in (
                 (b"", "not from dctl machine backup"),
+                (whole[whole.index(b"DRFTCHKP"):], "it is from dctl cluster backup"),
                 (whole[:whole.index(b"draft backup 2") + 40], "it is damaged"),
                 (repacked(good, lambda files: files.pop("manifest")), "no manifest"),
                 (repacked(good, flip("manifest")), "manifest is damaged"),

@@ -65,6 +65,8 @@ def watches_outlive_an_election_but_not_the_quorum(running):
         refused(lambda: list(records), "UNAVAILABLE", ["no leader"], "the watch of records ends")
         refused(lambda: list(members), "UNAVAILABLE", ["no leader"], "that of processes too")
         refused(lambda: list(c.watch(seconds=3)), "UNAVAILABLE", ["no leader"], "a new one is refused")
+    done = dctl(node.address, "kv", "set", "c", "3", "--timeout", "2s")
+    check("dctl status names the nodes" in done.err, f"a write says where to look: {done.err}")
 
 
 def at_once(node, c, method, answer, requests_and_seconds):

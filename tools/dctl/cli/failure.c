@@ -52,6 +52,18 @@ static void advise_start(struct dctl *d, const char *text)
     }
 }
 
+/* A node without a leader does not know why the others are away. If the deadline comes during a retry,
+ * even its answer is lost. */
+static void advise_status(struct dctl *d, const char *text)
+{
+    if (strstr(text, "too few nodes are reachable") != NULL ||
+        (d->platform_service != NULL && strcmp(text, "Deadline Exceeded") == 0)) {
+        dctl_printf(
+            d->err,
+            "dctl: dctl status names the nodes that are down or slow; their logs say why\n");
+    }
+}
+
 int dctl_fail(struct dctl *d, const struct chassis_error *err)
 {
     const char *red = d->colour && isatty(fileno(d->err)) ? "\033[31m" : "";
@@ -65,6 +77,7 @@ int dctl_fail(struct dctl *d, const struct chassis_error *err)
     } else if (exit_code == DCTL_UNAVAILABLE) {
         advise_tls(d, chassis_error_text(err));
         advise_start(d, chassis_error_text(err));
+        advise_status(d, chassis_error_text(err));
     }
     return exit_code;
 }

@@ -424,7 +424,16 @@ static int unpack(struct dctl *d, struct archive *a, const char *file, struct ch
         return fd == -EINVAL ? chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "it is no file")
                              : chassis_error_code(err, fd, "open it");
     }
+    char start[4];
+    bool of_service =
+        read(fd, start, sizeof start) == sizeof start && memcmp(start, "DRFT", 4) == 0;
     close(fd);
+    if (of_service) {
+        return chassis_error_set(
+            err, CHASSIS_INVALID_ARGUMENT,
+            "it is from dctl cluster backup, not from dctl machine backup: its "
+            "service checks it at --restore, which may go to an empty folder");
+    }
     const char *argv[] = {"tar",
                           "--extract",
                           "--force-local",
