@@ -8,6 +8,7 @@
 #include <chassis/arena.h>
 #include <chassis/config.h>
 
+#include "config/names.h"
 #include "config/optional.h"
 #include "config/yaml.h"
 
@@ -63,8 +64,6 @@ void chassis_config_value_bound(enum chassis_config_type type, int64_t value, ch
 /* "1…65535", "at least 1s"; empty without bounds. */
 void chassis_config_value_range(const struct chassis_config_key *key, char out[128]);
 
-/* "DRAFT_RAFT_NODE_ID" from "raft.node-id". */
-void chassis_config_env_name(const char *name, char *out, size_t size);
 /* Levenshtein distance (1965). Texts longer than 96 bytes count as far from everything. */
 unsigned chassis_config_distance(const char *a, const char *b);
 /* True if `name` matches the pattern. `ret_wild` is the part that matches `*`. */

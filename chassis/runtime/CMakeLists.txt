@@ -12,7 +12,7 @@ chassis_module(NAME runtime LAYER 6
         children.c crash/ends.c crash/handler.c crash/record.c
         repair/auto_join.c repair/calls.c repair/checks.c repair/enter.c repair/files.c repair/rules.c
         repair/scrub.c repair/waiting.c
-        offline/commands.c offline/project.c offline/recover.c offline/streams.c
+        offline/commands.c offline/key_digests.c offline/project.c offline/recover.c offline/streams.c
         process/fields.c process/look.c process/process.c process/series.c
     DEPS base log metrics os config loop store journal proto auth fetch verifier trace access otlp rpc http
          net consensus streams broker platform extension cache probe

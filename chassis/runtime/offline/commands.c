@@ -12,6 +12,7 @@
 #include "os/files.h"
 #include "runtime/arguments.h"
 #include "runtime/internal.h"
+#include "runtime/offline/key_digests.h"
 #include "runtime/offline/project.h"
 
 void offline_fault(const char *text, void *job)
@@ -30,28 +31,39 @@ int offline_give_to_owner(const struct offline_job *job, const char *directory)
 
 /* Reports the result of reading a key file. The data may have been copied without it, so one that is
  * missing or cannot be read is no damage. */
-static void report_key_file(struct offline_job *job, int rc, const struct chassis_error *err)
+static void report_key_file(const struct chassis_error *err, void *data)
 {
-    if (rc == CHASSIS_CORRUPT) {
+    struct offline_job *job = data;
+    if (err->code == CHASSIS_CORRUPT) {
         offline_fault(chassis_error_text(err), job);
-    } else if (rc != 0) {
+    } else if (err->code != 0) {
+        job->unchecked++;
         fprintf(stderr, "warning: not checked, and a start may fail without it: %s\n",
                 chassis_error_text(err));
     }
 }
 
-static void verify_key_files(struct offline_job *job)
+/* The code is 0 if the service has no keys. */
+static struct chassis_error read_service_keys(struct chassis *c)
 {
-    struct chassis *c = job->c;
-    struct chassis_error of_secret = {0}, of_keys = {0};
+    struct chassis_error err = {0};
+    bool failed = c->verify_keys != NULL && c->verify_keys(c, c->verify_keys_data, &err) != 0;
+    return failed ? err : (struct chassis_error){0};
+}
+
+static void verify_key_files(struct offline_job *job, const char *directory)
+{
+    struct chassis_error of_secret = {0}, of_keys = read_service_keys(job->c);
     char secret[PATH_MAX];
     unsigned before = job->faults;
-    cluster_secret_path(&c->settings, secret, sizeof secret);
-    int rc =
-        chassis_consensus_verify_secret(chassis_disk_posix(), job->consensus, secret, &of_secret);
-    report_key_file(job, rc, &of_secret);
-    if (c->verify_keys != NULL) {
-        report_key_file(job, c->verify_keys(c, c->verify_keys_data, &of_keys), &of_keys);
+    cluster_secret_path(&job->c->settings, secret, sizeof secret);
+    if (chassis_consensus_verify_secret(chassis_disk_posix(), job->consensus, secret, &of_secret) !=
+        0) {
+        report_key_file(&of_secret, job);
+    }
+    report_key_file(&of_keys, job);
+    if (of_keys.code != CHASSIS_CORRUPT) { /* else the same file would be named twice */
+        key_digests_verify(job->data_directory, directory, report_key_file, job);
     }
     if (job->faults != before) {
         printf("repair: put a sound copy of the key file back: see docs/guide/recovery.md\n");
@@ -88,13 +100,17 @@ static int verify(const struct offline_storage *storage, struct offline_job *job
         return 1;
     }
     storage->verify(job);
-    verify_key_files(job);
+    verify_key_files(job, directory);
     disk->ops->close(lock);
     (void)offline_give_to_owner(job, directory); /* lock files */
     if (job->faults != 0) {
         return 1;
     }
     printf("sound: '%s'\n", directory);
+    if (job->unchecked != 0) {
+        printf(
+            "not checked: key files that are missing or cannot be read; the node may not start\n");
+    }
     return 0;
 }
 
@@ -179,7 +195,8 @@ static int check_node_is_stopped(const char *directory, struct chassis_error *er
 static int check_and_restore(const struct offline_storage *storage, struct offline_job *job,
                              struct chassis_error *err)
 {
-    if (offline_check_project(job, err) != 0 || check_node_is_stopped(job->consensus, err) != 0) {
+    if (offline_check_project(job, storage->directory(job), err) != 0 ||
+        check_node_is_stopped(job->consensus, err) != 0) {
         return err->code;
     }
     return strcmp(job->file, "-") == 0 ? restore_input(storage, job, err)
@@ -191,6 +208,11 @@ static int restore(const struct offline_storage *storage, struct offline_job *jo
     struct chassis_error err = {0};
     int rc = check_and_restore(storage, job, &err);
     if (rc == 0) {
+        err = read_service_keys(job->c); /* they were there before */
+        if (err.code == CHASSIS_CORRUPT) {
+            fprintf(stderr, "%s: warning: before the start, repair this: %s\n", job->c->name,
+                    chassis_error_text(&err));
+        }
         return 0;
     }
     fprintf(stderr, "%s: not restored: %s\n", job->c->name, chassis_error_text(&err));

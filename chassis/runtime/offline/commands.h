@@ -18,6 +18,7 @@ struct offline_job {
     const char *file, *id;    /* of --restore and --restore-id; NULL = not given */
     bool repair;
     unsigned faults;
+    unsigned unchecked; /* key files */
 };
 
 struct offline_storage {

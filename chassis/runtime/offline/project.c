@@ -7,10 +7,20 @@
 #include <unistd.h>
 
 #include "base/spelling.h"
+#include "base/words.h"
+#include "config/names.h"
 #include "config/yaml.h"
 #include "runtime/internal.h"
 
-#define KEY "service.data_directory"
+#define DATA_KEY "service.data_directory"
+
+/* A service of draft.yaml. Paths are given from the working directory of this process. */
+struct entry {
+    struct chassis_arena *arena;
+    const struct chassis_yaml_node *root, *service;
+    const char *const *words;
+    const char *folder, *directory; /* the project's, and where it runs; "" or ending in a slash */
+};
 
 /* The folder of the nearest draft.yaml, as "", "../", "../../" and so on. NULL if there is none. */
 static const char *find_folder(struct chassis_arena *arena)
@@ -30,21 +40,18 @@ static const char *find_folder(struct chassis_arena *arena)
     return NULL;
 }
 
-/* The words of the service's command, up to a NULL. None for a line with quotes. */
+/* The words of the service's command, up to a NULL. */
 static const char *const *split_command(struct chassis_arena *arena,
                                         const struct chassis_yaml_node *service)
 {
     const struct chassis_yaml_node *list = chassis_yaml_get(service, "command");
-    char *line = chassis_arena_strdup(arena, chassis_yaml_text(service, "command", ""));
+    const char *line = chassis_yaml_text(service, "command", "");
     size_t most = strlen(line) + (list != NULL ? list->n : 0), n = 0;
     const char **words = chassis_arena_zalloc(arena, (most + 1) * sizeof *words);
-    if (strpbrk(line, "\"'\\") != NULL) {
-        return words;
-    }
-    for (const char *word; (word = strsep(&line, " \t\n")) != NULL;) {
-        if (word[0] != '\0') {
-            words[n++] = word;
-        }
+    char *out = chassis_arena_alloc(arena, strlen(line) + 1);
+    for (line = words_skip_space(line); *line != '\0'; line = words_skip_space(line)) {
+        words[n++] = out;
+        (void)words_read_next(&line, &out); /* dctl run reports an open quote */
     }
     for (const struct chassis_yaml_node *w = list != NULL ? list->first : NULL; w != NULL;
          w = w->next) {
@@ -61,92 +68,82 @@ static bool runs_program(const char *const *words, const char *program)
                                           strcmp(file + strlen("draft-"), program) == 0);
 }
 
-/* NULL unless exactly one service runs the program. */
-static const struct chassis_yaml_node *
-find_service(struct chassis_arena *arena, const struct chassis_yaml_node *root, const char *program)
-{
-    const struct chassis_yaml_node *list = chassis_yaml_get(root, "services"), *found = NULL;
-    for (const struct chassis_yaml_node *s = list != NULL ? list->first : NULL; s != NULL;
-         s = s->next) {
-        if (runs_program(split_command(arena, s), program)) {
-            if (found != NULL) {
-                return NULL;
-            }
-            found = s;
-        }
-    }
-    return found;
-}
-
 static const char *join_path(struct chassis_arena *arena, const char *folder, const char *path)
 {
     return chassis_arena_printf(arena, "%s%s", path[0] == '/' ? "" : folder, path);
 }
 
-/* NULL unless the configuration file sets the key. */
-static const char *read_key(struct chassis_arena *arena, const char *file)
+/* The value of a key, whose parts may be nested or joined by dots. NULL without. */
+static const char *find_key(struct chassis_arena *arena, const struct chassis_yaml_node *map,
+                            const char *key)
+{
+    const char *value = NULL;
+    bool is_map = map != NULL && map->kind == CHASSIS_YAML_MAP;
+    for (const struct chassis_yaml_node *n = is_map ? map->first : NULL; n != NULL && value == NULL;
+         n = n->next) {
+        size_t len = strlen(n->key);
+        if (spelling_same(n->key, key)) {
+            value = n->text != NULL ? chassis_arena_strdup(arena, n->text) : NULL;
+        } else if (len < strlen(key) && key[len] == '.' && spelling_same_part(n->key, key, len)) {
+            value = find_key(arena, n, key + len + 1);
+        }
+    }
+    return value;
+}
+
+/* NULL if draft.yaml does not set it. */
+static const char *find_variable(const struct entry *e, const char *name)
+{
+    const struct chassis_yaml_node *n =
+        chassis_yaml_get(chassis_yaml_get(e->service, "environment"), name);
+    n = n != NULL ? n : chassis_yaml_get(chassis_yaml_get(e->root, "environment"), name);
+    return n == NULL ? NULL : n->text != NULL ? n->text : "";
+}
+
+/* NULL unless the service's configuration file sets the key. */
+static const char *read_key(const struct entry *e, const char *key)
 {
     struct chassis_yaml *yaml;
-    struct chassis_error ignored = {0};
-    if (chassis_yaml_load(file, &yaml, &ignored) != 0) {
+    struct chassis_error ignored = {0}; /* the service reports a wrong file */
+    const char *file = find_variable(e, "DRAFT_CONFIG");
+    file = spelling_find_option(e->words, "--config", file != NULL ? file : getenv("DRAFT_CONFIG"));
+    file = file != NULL && file[0] != '\0' ? file : "config.yaml";
+    if (chassis_yaml_load(join_path(e->arena, e->directory, file), &yaml, &ignored) != 0) {
         return NULL;
     }
-    const struct chassis_yaml_node *root = chassis_yaml_root(yaml);
-    const struct chassis_yaml_node *n = chassis_yaml_get_key(root, KEY);
-    n = n != NULL ? n : chassis_yaml_get_key(chassis_yaml_get(root, "service"), "data_directory");
-    const char *text = n != NULL && n->text != NULL ? chassis_arena_strdup(arena, n->text) : NULL;
+    const char *value = find_key(e->arena, chassis_yaml_root(yaml), key);
     chassis_yaml_free(yaml);
-    return text;
+    return value;
 }
 
-static bool has_variable(const struct chassis_yaml_node *root,
-                         const struct chassis_yaml_node *service, const char *name)
+/* The path that a flag, a variable or the file gives to the key; NULL without. `added` is the variable
+ * that dctl run adds unless the file sets the key, and may be NULL. */
+static const char *find_path(const struct entry *e, const char *key, const char *added)
 {
-    return getenv(name) != NULL ||
-           chassis_yaml_get(chassis_yaml_get(root, "environment"), name) != NULL ||
-           chassis_yaml_get(chassis_yaml_get(service, "environment"), name) != NULL;
+    char name[128];
+    chassis_config_env_name(key, name, sizeof name);
+    const char *flag =
+        spelling_find_option(e->words, chassis_arena_printf(e->arena, "--%s", key), NULL);
+    const char *variable = find_variable(e, name), *in_file = read_key(e, key);
+    if (flag == NULL && variable == NULL && in_file == NULL && added != NULL) {
+        return added;
+    }
+    variable = variable != NULL ? variable : getenv(name);
+    const char *path = flag != NULL                              ? flag
+                       : variable != NULL && variable[0] != '\0' ? variable
+                                                                 : in_file;
+    return path != NULL && path[0] != '\0' ? join_path(e->arena, e->directory, path) : NULL;
 }
 
-static const char *find_data(struct chassis_arena *arena, const char *folder,
-                             const struct chassis_yaml_node *root,
-                             const struct chassis_yaml_node *service)
+static const char *find_data(const struct entry *e)
 {
-    if (chassis_yaml_get(service, "directory") != NULL ||
-        has_variable(root, service, "DRAFT_SERVICE_DATA_DIRECTORY") ||
-        has_variable(root, service, "DRAFT_CONFIG")) {
-        return NULL;
-    }
-    const char *const *words = split_command(arena, service);
-    const char *file = spelling_find_option(words, "--config", "config.yaml");
-    const char *data = spelling_find_option(words, "--" KEY, NULL);
-    data = data != NULL || file == NULL ? data : read_key(arena, join_path(arena, folder, file));
-    if (data != NULL) {
-        return join_path(arena, folder, data);
-    }
-    bool has_own_folder = chassis_yaml_get(root, "environment") != NULL ||
-                          chassis_yaml_get(service, "register") != NULL ||
-                          chassis_yaml_get(service, "ports") != NULL;
-    return has_own_folder ? chassis_arena_printf(arena, "%sdata/%s", folder,
-                                                 chassis_yaml_text(service, "name", ""))
-                          : chassis_arena_printf(arena, "%sdata", folder);
-}
-
-/* The data directory that the nearest draft.yaml gives to `program`, as a path from the working
- * directory. NULL if that is not certain, as for two such services or a variable. */
-static const char *find_project_data(struct chassis_arena *arena, const char *program)
-{
-    struct chassis_yaml *yaml;
-    struct chassis_error ignored = {0}; /* dctl run reports a wrong file */
-    const char *folder = find_folder(arena);
-    if (folder == NULL || chassis_yaml_load(chassis_arena_printf(arena, "%sdraft.yaml", folder),
-                                            &yaml, &ignored) != 0) {
-        return NULL;
-    }
-    const struct chassis_yaml_node *root = chassis_yaml_root(yaml);
-    const struct chassis_yaml_node *service = find_service(arena, root, program);
-    const char *data = service != NULL ? find_data(arena, folder, root, service) : NULL;
-    chassis_yaml_free(yaml);
-    return data;
+    bool has_own_folder = chassis_yaml_get(e->root, "environment") != NULL ||
+                          chassis_yaml_get(e->service, "register") != NULL ||
+                          chassis_yaml_get(e->service, "ports") != NULL;
+    const char *own = chassis_arena_printf(e->arena, "%sdata/%s", e->folder,
+                                           chassis_yaml_text(e->service, "name", ""));
+    const char *path = find_path(e, DATA_KEY, has_own_folder ? own : NULL);
+    return path != NULL ? path : join_path(e->arena, e->directory, "data");
 }
 
 /* As realpath, for a directory that need not exist yet. */
@@ -168,22 +165,89 @@ static struct chassis_view make_absolute(struct chassis_arena *arena, const char
     return chassis_view_str(done);
 }
 
-int offline_check_project(const struct offline_job *job, struct chassis_error *err)
+/* The options that restore to where the service reads. NULL if the job does so. */
+static const char *find_options(const struct entry *e, const struct offline_job *job,
+                                const char *storage)
+{
+    const char *key = chassis_arena_printf(e->arena, "%s.journal.directory", job->c->name);
+    const char *data = find_data(e), *journal = find_path(e, key, NULL);
+    if (chassis_view_eq(make_absolute(e->arena, data),
+                        make_absolute(e->arena, job->data_directory)) &&
+        (journal == NULL ||
+         chassis_view_eq(make_absolute(e->arena, journal), make_absolute(e->arena, storage)))) {
+        return NULL;
+    }
+    const char *option = chassis_arena_printf(e->arena, "--" DATA_KEY "=%s", data);
+    return journal != NULL ? chassis_arena_printf(e->arena, "%s --%s=%s", option, key, journal)
+                           : option;
+}
+
+/* The options for each service that runs this program, joined by "or". "" if there is no such
+ * service, and NULL if one reads where the job restores. */
+static const char *compare_services(struct entry e, const struct offline_job *job,
+                                    const char *storage)
+{
+    const struct chassis_yaml_node *list = chassis_yaml_get(e.root, "services");
+    const char *all = "";
+    for (e.service = list != NULL ? list->first : NULL; e.service != NULL;
+         e.service = e.service->next) {
+        e.words = split_command(e.arena, e.service);
+        if (!runs_program(e.words, job->c->name)) {
+            continue;
+        }
+        const char *directory = chassis_yaml_text(e.service, "directory", "");
+        e.directory =
+            directory[0] == '\0'
+                ? e.folder
+                : join_path(e.arena, e.folder, chassis_arena_printf(e.arena, "%s/", directory));
+        const char *options = find_options(&e, job, storage);
+        if (options == NULL) {
+            return NULL;
+        }
+        all = chassis_arena_printf(e.arena, "%s%s%s", all, all[0] != '\0' ? " or " : "", options);
+    }
+    return all;
+}
+
+/* As compare_services, for the nearest draft.yaml. "" without one. */
+static const char *compare_project(struct chassis_arena *arena, const struct offline_job *job,
+                                   const char *storage)
+{
+    struct chassis_yaml *yaml;
+    struct chassis_error ignored = {0}; /* dctl run reports a wrong file */
+    const char *folder = find_folder(arena);
+    if (folder == NULL || chassis_yaml_load(chassis_arena_printf(arena, "%sdraft.yaml", folder),
+                                            &yaml, &ignored) != 0) {
+        return "";
+    }
+    struct entry project = {.arena = arena, .root = chassis_yaml_root(yaml), .folder = folder};
+    const char *options = compare_services(project, job, storage);
+    chassis_yaml_free(yaml);
+    return options;
+}
+
+int offline_check_project(const struct offline_job *job, const char *storage,
+                          struct chassis_error *err)
 {
     struct chassis_arena arena;
     int rc = 0;
     chassis_arena_init(&arena, NULL, 0, 0);
-    const char *read = find_project_data(&arena, job->c->name);
-    if (read != NULL &&
-        !chassis_view_eq(make_absolute(&arena, read), make_absolute(&arena, job->data_directory))) {
+    bool is_default = runtime_origin(job->c->config, DATA_KEY, strlen(DATA_KEY)) == NULL;
+    const char *options = compare_project(&arena, job, storage);
+    if (options != NULL && options[0] != '\0') {
         const char *advice = chassis_arena_printf(
-            &arena, "dctl run does not read '%s': for this project, give --%s=%s",
-            job->data_directory, KEY, read);
-        if (runtime_origin(job->c->config, KEY, strlen(KEY)) == NULL) {
+            &arena, "dctl run does not read '%s': for this project, give %s", storage, options);
+        if (is_default) {
             rc = chassis_error_set(err, CHASSIS_CONFIG, "%s", advice);
         } else {
             fprintf(stderr, "%s: warning: %s\n", job->c->name, advice);
         }
+    } else if (options != NULL && is_default) {
+        struct chassis_view data = make_absolute(&arena, job->data_directory);
+        fprintf(stderr,
+                "%s: restoring into the default directory: start the node in this folder, or with "
+                "--" DATA_KEY "=%.*s\n",
+                job->c->name, CHASSIS_VIEW_ARG(data));
     }
     chassis_arena_fini(&arena);
     return rc;

@@ -15,7 +15,9 @@
 #include "rpc/relay.h"
 #include "runtime/cluster/service.h"
 #include "runtime/offline/commands.h"
+#include "runtime/offline/key_digests.h"
 #include "runtime/runtime.h"
+#include "runtime/streams_tools.h"
 #include "runtime/validate.h"
 
 enum { HEADER_BYTES_MAX = 8 << 10 }; /* allocated for each connection */
@@ -54,6 +56,12 @@ static bool is_in_use(const struct cat_device_port *p)
     return found;
 }
 
+static void note_digest(const struct cat_device_port *p, const char *path)
+{
+    key_digests_note(p->chassis, runtime_streams_wanted(p->chassis)->options.journal.directory,
+                     &path, 1);
+}
+
 static int save_secret(struct cat_device_port *p, const char *path, struct chassis_error *err)
 {
     char text[2 * CHASSIS_AUTH_MAC_LEN + 2];
@@ -61,6 +69,9 @@ static int save_secret(struct cat_device_port *p, const char *path, struct chass
     int rc = chassis_disk_replace_file(chassis_disk_posix(), path,
                                        chassis_view(text, sizeof text - 1), err);
     p->unsaved = rc != 0;
+    if (rc == 0) {
+        note_digest(p, path);
+    }
     return rc;
 }
 
@@ -85,7 +96,9 @@ static int share_secret(struct cat_device_port *p, struct chassis_error *err)
     uint8_t mac[CHASSIS_AUTH_MAC_LEN];
     secret_path(chassis_runtime_settings(p->chassis), p, path);
     int rc = chassis_auth_secret_open(path, false, &p->secret, err);
-    if (rc == -ENOENT) {
+    if (rc == 0) {
+        note_digest(p, path);
+    } else if (rc == -ENOENT) {
         struct chassis_consensus_status status;
         chassis_consensus_status(chassis_consensus(p->chassis), &status);
         chassis_error_clear(err);
@@ -118,7 +131,9 @@ int cat_device_port_secret(struct cat_device_port *p, struct chassis_error *err)
     }
     bool in_use = is_in_use(p);
     int rc = chassis_auth_secret_open(path, !in_use, &p->secret, err);
-    if (rc == -ENOENT && in_use) {
+    if (rc == 0) {
+        note_digest(p, path);
+    } else if (rc == -ENOENT && in_use) {
         rc = refuse_missing(path, err);
     }
     if (rc != 0) {

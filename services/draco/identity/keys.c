@@ -31,7 +31,7 @@ struct draco_keys {
     char *directory;
     bool alone;
     struct chassis_buf listing; /* of the files as they were last read */
-    atomic_uint generation;
+    atomic_uint loads, generation;
     pthread_rwlock_t lock; /* guards what follows */
     struct ring *ring;
     char signing[DRACO_KEY_NAME_SIZE];
@@ -163,6 +163,7 @@ static int load(struct draco_keys *keys, struct dirent *const *files, int n,
     chassis_jwks_add(ring->verifying, chassis_buf_view(&ring->jwks), NULL); /* it may be empty */
     pthread_rwlock_wrlock(&keys->lock);
     keys->ring = ring;
+    keys->loads++;
     keys->generation += !ring_same(ring, old);
     pthread_rwlock_unlock(&keys->lock);
     ring_free(old, ring);
@@ -243,6 +244,11 @@ void draco_keys_close(struct draco_keys *keys)
         free(keys->directory);
         free(keys);
     }
+}
+
+uint32_t draco_keys_loads(struct draco_keys *keys)
+{
+    return keys->loads;
 }
 
 /* ---- which key ---- */

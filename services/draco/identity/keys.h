@@ -28,6 +28,8 @@ int draco_keys_open(const char *directory, bool alone, struct draco_keys **ret_k
 void draco_keys_close(struct draco_keys *keys);
 /* Follow the directory. A key that cannot be read stays as it was, and is the error. */
 int draco_keys_reload(struct draco_keys *keys, struct chassis_error *err);
+/* How often the files have been read. */
+uint32_t draco_keys_loads(struct draco_keys *keys);
 /* It changes when a key comes or goes, or another one signs. Cached signatures are stale then. */
 uint32_t draco_keys_generation(struct draco_keys *keys);
 /* The names in alphabetical order, each with a fingerprint of both files. Returns their number. */

@@ -9,6 +9,7 @@
 #include "rpc/access/access.h"
 #include "runtime/cluster/service.h"
 #include "runtime/offline/commands.h"
+#include "runtime/offline/key_digests.h"
 #include "runtime/runtime.h"
 #include "runtime/validate.h"
 
@@ -23,6 +24,7 @@ static struct {
     struct chassis_timer timer;
     struct chassis_error logged;
     unsigned without_key_ms;
+    uint32_t noted; /* draco_keys_loads when the digests were last noted */
     atomic_bool has_key;
 } watch;
 
@@ -54,11 +56,46 @@ static bool is_alone(void)
     return status.n_members == 1;
 }
 
+static void keys_directory(const struct chassis_settings *settings, void *data,
+                           char ret_path[PATH_MAX])
+{
+    const char *named = draco_identity.options.directory;
+    if (named[0] != '\0') {
+        snprintf(ret_path, PATH_MAX, "%s", named);
+    } else {
+        snprintf(ret_path, PATH_MAX, "%s/keys", settings->data_directory);
+    }
+}
+
+static void note_digests(void)
+{
+    struct draco_mac list[DRACO_KEYS_MAX];
+    const char *files[2 * DRACO_KEYS_MAX];
+    char directory[PATH_MAX];
+    struct chassis_arena arena;
+    size_t n = draco_keys_list(draco_identity.keys, list);
+    chassis_arena_init(&arena, NULL, 0, 0);
+    keys_directory(draco_identity.settings, NULL, directory);
+    for (size_t i = 0; i < n; i++) {
+        files[2 * i] = chassis_arena_printf(&arena, "%s/%s.secret", directory, list[i].key);
+        files[2 * i + 1] = chassis_arena_printf(&arena, "%s/%s.pem", directory, list[i].key);
+    }
+    key_digests_note(
+        draco_identity.chassis,
+        chassis_arena_printf(&arena, "%s/consensus", draco_identity.settings->data_directory),
+        files, 2 * n);
+    chassis_arena_fini(&arena);
+}
+
 static void look(struct chassis_timer *timer)
 {
     struct chassis_error err = {0}, missing = {0};
     struct draco_mac mac;
-    draco_keys_reload(draco_identity.keys, &err);
+    if (draco_keys_reload(draco_identity.keys, &err) == 0 &&
+        watch.noted != draco_keys_loads(draco_identity.keys)) {
+        watch.noted = draco_keys_loads(draco_identity.keys);
+        note_digests();
+    }
     if (is_alone()) {
         draco_keys_choose(draco_identity.keys, NULL);
     } else {
@@ -123,17 +160,6 @@ static int start_verifier(struct draco_identity *self, struct chassis_error *err
             "OIDC needs both draco.identity.issuer and draco.identity.audience");
     }
     return chassis_runtime_verifier_start(self->chassis, &options, &self->issuer, err);
-}
-
-static void keys_directory(const struct chassis_settings *settings, void *data,
-                           char ret_path[PATH_MAX])
-{
-    const char *named = draco_identity.options.directory;
-    if (named[0] != '\0') {
-        snprintf(ret_path, PATH_MAX, "%s", named);
-    } else {
-        snprintf(ret_path, PATH_MAX, "%s/keys", settings->data_directory);
-    }
 }
 
 static int verify_keys(struct chassis *c, void *data, struct chassis_error *err)

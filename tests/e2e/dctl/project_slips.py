@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Slips in a project of `dctl run`: each gets a message that says what to do, and that works."""
+import contextlib
 import os
 import re
 import shutil
@@ -11,6 +12,7 @@ import lib  # noqa: F401
 from e2e import check, main, processes, run, wait_for
 from project import Project
 
+OPTION, VARIABLE = "--service.data_directory", "DRAFT_SERVICE_DATA_DIRECTORY"
 YAML = """\
 name: slips
 endpoint: 127.0.0.1:{0}
@@ -57,32 +59,95 @@ def a_restore_goes_where_dctl_run_reads(running):
     check("paid" in ask(new, "events", "consume", "--until-end"), "and the event")
 
 
-def only_a_directory_that_is_not_read_is_refused(running):
+def make_backup(running, service="blueprint"):
     source, file = make_project(running), f"{running.directory('saved')}/state.draft"
     source.run().healthy()
-    ask(source, "cluster", "backup", file)
+    ask(source, "kv", "set", "colour", "teal")
+    ask(source, "cluster", "backup", file, "--service", service)
+    source.stop()
+    return file
 
-    def restore(entry, *options):
-        project = Project(running)
-        project.write("draft.yaml", f"services: [{{name: b, {entry}}}]" if entry else "name: context")
-        project.write("config.yaml", "service: {logging: {level: warn}}")
-        project.write("own.yaml", "service: {data-directory: own}")
-        (project.folder / "link").symlink_to(".")
-        return call(project.folder, "blueprint", "--restore", file, *options)
-    option = "--service.data_directory"
-    for entry in ("", "command: blueprint", f"command: blueprint {option}  ./link/data/",
-                  f"command: blueprint {option}=old {option}=data, ports: auto",
-                  "command: blueprint, ports: auto, environment: {DRAFT_SERVICE_DATA_DIRECTORY: data}"):
-        done = restore(entry)
-        check(done.code == 0 and done.err == "", f"the default is read: {entry} {done.err}")
-    for entry, read in {"command: /usr/bin/draft-blueprint --service.data-directory state": "state",
-                        f"command: [blueprint, {option}=my data]": "my data",
-                        "command: blueprint --config own.yaml, ports: auto": "own",
-                        "command: blueprint, ports: auto": "data/b"}.items():
-        done = restore(entry)
-        check(done.code == 2 and f"{option}={read}\n" in done.err, done.err)
-    done = restore(entry, f"{option}=data")
-    check(done.code == 0 and "warning: dctl run does not read 'data'" in done.err, done.err)
+
+def make_project_of(running, *entries, top=""):
+    project, port = Project(running), processes.free_port()
+    services = ", ".join(f"{{name: b{i}, {entry}}}" for i, entry in enumerate(entries))
+    project.write("draft.yaml", f"endpoint: 127.0.0.1:{port}\n{top}\nservices: [{services}]")
+    project.write("config.yaml", "service: {logging: {level: warn}}")
+    project.write("own.yaml", "service: {data-directory: own}")
+    project.write("sub/own.yaml", "service.data_directory: inner")
+    (project.folder / "link").symlink_to(".")
+    return project, {"DRAFT_SERVICE_NETWORK_BIND_PORT": str(port)}
+
+
+def the_advice_of_a_restore_is_what_dctl_run_reads(running):
+    file = make_backup(running)
+    for entry, read, *top in (
+            ("blueprint", None),
+            (f"blueprint {OPTION}  ./link/data/", None),
+            (f"blueprint {OPTION}=old {OPTION}=data", None, "environment: {}"),
+            (f"blueprint, environment: {{{VARIABLE}: data}}", None, f"environment: {{{VARIABLE}: top}}"),
+            (f"blueprint, environment: {{{VARIABLE}: ''}}", None, "environment: {}"),
+            ("blueprint", "data/b0", "environment: {}"),
+            ("blueprint", "top", f"environment: {{{VARIABLE}: top}}"),
+            (f"{processes.BIN}/blueprint --service.data-directory state", "state"),
+            (f"[blueprint, {OPTION}=my data]", "my data"),
+            (f"blueprint '{OPTION}'=my\\ \"data\"", "my data"),
+            ("blueprint --config own.yaml", "own", "environment: {}"),
+            ("blueprint, directory: sub", "sub/data"),
+            ("blueprint, directory: sub", "data/b0", "environment: {}"),
+            ("blueprint, directory: sub, environment: {DRAFT_CONFIG: own.yaml}", "sub/inner")):
+        project, env = make_project_of(running, f"command: {entry}", top="".join(top))
+        done = call(project.folder, "blueprint", "--restore", file)
+        if read:
+            check(done.code == 2 and f"give {OPTION}={read}\n" in done.err, f"{entry}: {done.err}")
+            done = call(project.folder, "blueprint", "--restore", file, f"{OPTION}={read}")
+        check(done.code == 0 and done.err == "", f"{entry}: restored {done.err}")
+        project.run(env=env).healthy()
+        wait_for("the record", lambda at=project.folder: "teal" in call(at, "dctl", "kv", "get", "colour").out)
+        project.stop()
+
+
+def a_restore_that_may_go_astray_says_so(running):
+    file, events = make_backup(running), make_backup(running, "catalyst")
+    two, _ = make_project_of(running, "command: draft-blueprint, ports: auto", "command: blueprint, ports: auto")
+    done = call(two.folder, "blueprint", "--restore", file)
+    check(done.code == 2 and f"{OPTION}=data/b0 or {OPTION}=data/b1" in done.err, done.err)
+    done = call(two.folder, "blueprint", "--restore", file, f"{OPTION}=data/b1")
+    check(done.code == 0 and done.err == "", f"either is accepted {done.err}")
+    done = call(two.folder, "blueprint", "--restore", file, f"{OPTION}=data")
+    check(done.code == 0 and "warning: dctl run does not read 'data/consensus'" in done.err, done.err)
+    for folder in make_project_of(running, "command: ./start.sh")[0].folder, running.directory("none"):
+        done = call(folder, "blueprint", "--restore", file)
+        check(done.code == 0 and f"{OPTION}={os.path.realpath(folder)}/data" in done.err, done.err)
+    apart, _ = make_project_of(running, "command: catalyst --catalyst.journal.directory=events")
+    done = call(apart.folder, "catalyst", "--restore", events)
+    check(done.code == 2 and "--catalyst.journal.directory=events" in done.err, done.err)
+    done = call(apart.folder, "catalyst", "--restore", events, *done.err.partition(" give ")[2].split())
+    check(done.code == 0 and done.err == "", f"the advice is accepted {done.err}")
+    apart.write("new/node.key", "")
+    (apart.folder / "new/node.key").chmod(0o600)
+    done = call(apart.folder, "blueprint", "--restore", file, f"{OPTION}=new")
+    check(done.code == 0 and "node.key" in done.err, f"a key that will stop the start is named: {done.err}")
+
+
+def a_killed_run_leaves_no_service(running):
+    project = make_project(running)
+    project.edit("draft.yaml", "services:\n",
+                 "services:\n  - {name: script, command: [sh, -c, 'sleep 600 & echo child $!; wait']}\n")
+    project.run().healthy()
+    pids = wait_for("all", lambda: len(found := re.findall(r"(?:as process|child) (\d+)", project.output())) == 4
+                    and found)
+
+    def is_running(pid):
+        with contextlib.suppress(OSError):
+            return Path(f"/proc/{pid}/stat").read_text("ascii").rpartition(") ")[2][0] != "Z"
+        return False
+    project.server.stop(signal.SIGKILL)
+    try:
+        wait_for("the end of all services", lambda: not any(map(is_running, pids)), 60)
+    finally:
+        for pid in filter(is_running, pids):
+            os.kill(int(pid), signal.SIGKILL)
 
 
 def slips_with_a_backup_are_named(running):
@@ -146,6 +211,7 @@ def a_command_before_the_start_names_blueprint(running):
         check(done.code == 4 and "is blueprint running at that address? dctl run" in done.err, done.err)
 
 
-main(a_restore_goes_where_dctl_run_reads, only_a_directory_that_is_not_read_is_refused,
+main(a_restore_goes_where_dctl_run_reads, the_advice_of_a_restore_is_what_dctl_run_reads,
+     a_restore_that_may_go_astray_says_so, a_killed_run_leaves_no_service,
      slips_with_a_backup_are_named, a_second_run_says_that_the_first_is_running,
      haproxy_ends_with_a_run_whose_data_were_removed, a_command_before_the_start_names_blueprint)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""--verify finds the damaged key files that would stop the start."""
+"""--verify finds the damaged key files that would stop the start, or change a key."""
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -23,6 +23,11 @@ def expect_damage(node, file, content):
     file.write_bytes(sound)
 
 
+def change_digit(text):
+    at = text.index(b"1", len(text) // 2) if len(text) > 1000 else 40  # in a PEM, far from the public key
+    return text[:at] + (b"2" if text[at:at + 1] != b"2" else b"3") + text[at + 1:]
+
+
 def each_key_file_is_read(running):
     for program, names in FILES.items():
         flags = ["--catalyst.replicated", f"--catalyst.devices.port={processes.free_port()}"]
@@ -34,14 +39,34 @@ def each_key_file_is_read(running):
         check(done.code == 0 and done.out.startswith("sound: "), f"{program}: {done.out}")
         for file in files:
             expect_damage(node, file, file.read_bytes()[:40])
-        expect_damage(node, files[0], b"0" * 64)
-        for file in files:
+            expect_damage(node, file, change_digit(file.read_bytes()))
+        files[0].unlink()
+        done = verify(node)
+        check(done.code == 0 and "not checked" in done.out, f"a copy without the secret: {done.out}")
+        for file in files[1:]:
             file.unlink()
         done = verify(node)
-        check(done.code == 0 and "not checked" in done.err, f"a copy without them: {done.err}")
+        check(program not in ("catalyst", "draco") or (done.code == 1 and "vanished" in done.out), done.out)
         start = run([f"{processes.BIN}/{program}", *node.argv()[1:]])
         check(start.code != 0 and str(files[0]) in start.err, "the start names the missing secret")
         check(not any(file.exists() for file in files), "none is made")
+
+
+def a_key_that_was_replaced_is_logged_and_then_sound(running):
+    for program, name, flags in (("draco", "keys/0.secret", []),
+                                 ("catalyst", "devices.secret",
+                                  [f"--catalyst.devices.port={processes.free_port()}"])):
+        node = running.service(program, flags)
+        file = Path(node.data, name)
+        wait_for("the digests", lambda node=node: list(Path(node.data).glob("*/key-digests")))
+        node.stop()
+        check("a key file has changed" not in node.output(), "a first start logs no change")
+        file.write_bytes(change_digit(file.read_bytes()))
+        check(verify(node).code == 1, f"{name} has changed")
+        node.start()
+        wait_for("the warning", lambda node=node: "a key file has changed" in node.output())
+        node.stop()
+        check(verify(node).code == 0, "the node has run with it")
 
 
 def a_disk_that_cannot_be_written_is_not_called_damaged(running):
@@ -54,4 +79,5 @@ def a_disk_that_cannot_be_written_is_not_called_damaged(running):
     check(done.code == 1 and "cannot check" in done.err and "damaged" not in done.out, done.out + done.err)
 
 
-main(each_key_file_is_read, a_disk_that_cannot_be_written_is_not_called_damaged)
+main(each_key_file_is_read, a_key_that_was_replaced_is_logged_and_then_sound,
+     a_disk_that_cannot_be_written_is_not_called_damaged)
