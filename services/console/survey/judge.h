@@ -10,6 +10,7 @@ struct judge {
     struct chassis_buf findings;   /* struct survey_finding */
     struct chassis_buf dead_hosts; /* const char * */
     struct chassis_buf denied;     /* the same: services of which a finding tells a denial */
+    uint64_t registry_start_ns;    /* of the oldest node of Blueprint; 0 = unknown */
 };
 
 #define JUDGE_TEXT(j, ...) chassis_arena_printf((j)->arena, __VA_ARGS__)

@@ -52,11 +52,10 @@ static int by_time(const void *a, const void *b)
 
 /* It lived at least until its last report. Instances that were started together must not count as
  * each other's successors, unless they have the same address or the first had expired by then. */
-static uint64_t last_alive_ns(const struct judge *j, const struct survey_process *p,
-                              const struct survey_process *end)
+static uint64_t last_alive_ns(const struct survey_process *p, const struct survey_process *end)
 {
-    uint64_t gone_ns = p->left_ns != 0 ? p->left_ns : j->facts->time_ns;
-    uint64_t alive_ns = p->reported_ns != 0 ? p->reported_ns : gone_ns - MIN(gone_ns, SILENCE_NS);
+    uint64_t alive_ns =
+        p->reported_ns != 0 ? p->reported_ns : p->left_ns - MIN(p->left_ns, SILENCE_NS);
     alive_ns = MAX(alive_ns, p->joined_ns + TOGETHER_NS);
     alive_ns = p->left_ns != 0 ? MIN(alive_ns, p->left_ns) : alive_ns;
     for (const struct survey_process *next = p + 1; next != end && next->joined_ns <= alive_ns;
@@ -68,12 +67,27 @@ static uint64_t last_alive_ns(const struct judge *j, const struct survey_process
     return alive_ns;
 }
 
-/* A process from a backup does not answer and has never reported to this leader. It would expire
- * only after its time to live. */
-static bool is_dead(const struct survey_process *p, enum state state)
+/* When the oldest of Blueprint's nodes started. 0 if none answers. */
+static uint64_t find_registry_start_ns(const struct survey_facts *facts)
 {
-    return state == EXPIRED || state == REPLACED ||
-           (state == SILENT && p->joined_ns != 0 && p->reported_ns == 0);
+    uint64_t start_ns = 0;
+    for (size_t i = 0; i < facts->n_processes; i++) {
+        const struct survey_process *p = &facts->processes[i];
+        if (p->platform && p->started_ns != 0 && strcmp(p->name, "blueprint") == 0) {
+            start_ns = start_ns != 0 ? MIN(start_ns, p->started_ns) : p->started_ns;
+        }
+    }
+    return start_ns;
+}
+
+/* Whether it is only a record from before Blueprint's start, as after a restore. A new leader knows no
+ * reports either, so this is believed only shortly after the start. */
+static bool is_left_over(const struct judge *j, const struct survey_process *p, enum state state)
+{
+    uint64_t gone_ns = p->left_ns != 0 ? p->left_ns : j->facts->time_ns;
+    return (state == SILENT || state == EXPIRED) && p->reported_ns == 0 && p->joined_ns != 0 &&
+           p->joined_ns < j->registry_start_ns && gone_ns > j->registry_start_ns &&
+           gone_ns - j->registry_start_ns < STARTING_MAX_NS;
 }
 
 /* A process that restarts gets a new pid. So each one that joined after the last sign of life of
@@ -84,8 +98,10 @@ static void mark_replaced(struct judge *j, const struct survey_process *all, siz
     struct death *deaths = chassis_arena_alloc(j->arena, n * sizeof *deaths);
     size_t n_deaths = 0;
     for (size_t i = 0; i < n; i++) {
-        if (is_dead(all + i, states[i])) {
-            deaths[n_deaths++] = (struct death){last_alive_ns(j, all + i, all + n), i};
+        if (is_left_over(j, all + i, states[i])) {
+            deaths[n_deaths++] = (struct death){j->registry_start_ns, i};
+        } else if (states[i] == EXPIRED || states[i] == REPLACED) {
+            deaths[n_deaths++] = (struct death){last_alive_ns(all + i, all + n), i};
         }
     }
     qsort(deaths, n_deaths, sizeof *deaths, by_time);
@@ -429,6 +445,7 @@ void judge_services(struct judge *j, struct survey_report *r)
     const struct survey_process *all = j->facts->processes;
     size_t n = j->facts->n_processes;
     struct survey_service *services = chassis_arena_alloc(j->arena, (n + 1) * sizeof *services);
+    j->registry_start_ns = find_registry_start_ns(j->facts);
     for (size_t first = 0, end = 0; first < n; first = end) {
         while (end < n && strcmp(all[end].name, all[first].name) == 0) {
             end++;

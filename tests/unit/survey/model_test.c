@@ -209,10 +209,15 @@ static void a_process_from_a_backup_is_replaced_before_it_expires(void **state)
 {
     silence(&w.p[SHOP1]);
     w.p[SHOP1].reported_ns = 0;
+    w.p[SHOP1].joined_ns = NOW - 45 * S;
+    w.p[0].started_ns = w.p[1].started_ns = w.p[2].started_ns = NOW - 41 * S;
     assert_found("instance-down/shop/p1");
-    add("shop", "p3", "h1:81")->joined_ns = NOW - 2 * S;
+    add("shop", "p3", "h1:81")->joined_ns = NOW - 40 * S;
     assert_found("");
     w.p[SHOP1].reported_ns = NOW - 3 * S; /* it may be cut off only from us */
+    assert_found("instance-down/shop/p1");
+    w.p[SHOP1].reported_ns = 0;
+    w.p[2].started_ns = NOW - DAY; /* only the leader is new */
     assert_found("instance-down/shop/p1");
 }
 
