@@ -1,5 +1,6 @@
 #include "consensus/space.h"
 
+#include <errno.h>
 #include <sys/param.h>
 
 #include "consensus/node.h"
@@ -199,7 +200,11 @@ static void check_disk(struct chassis_consensus *n)
     const char *directory = n->o.records != NULL ? n->o.records->journal.directory : n->directory;
     uint64_t free_bytes;
     n->space.log_bytes = 0;
-    if (n->disk->ops->space(n->disk, directory, &free_bytes) != 0) {
+    int rc = n->disk->ops->space(n->disk, directory, &free_bytes);
+    if (rc == -ENOENT) { /* ends the process, before it acknowledges what no start would find */
+        chassis_journal_measure_space(n->journal);
+    }
+    if (rc != 0) {
         free_bytes = UINT64_MAX;
     }
     n->space.free_bytes = free_bytes;

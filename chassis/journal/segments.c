@@ -231,8 +231,10 @@ static void prepare_done(struct chassis_task *task)
         rc = CHASSIS_NO_SPACE;
     }
     if (rc < 0 && rc != CHASSIS_NO_SPACE) {
-        chassis_log_fatal(j->log, "cannot prepare a journal segment", chassis_f_code(rc),
-                          chassis_f_str("directory", j->directory));
+        chassis_log_fatal(j->log,
+                          rc == -ENOENT ? "the data were moved or removed while in use"
+                                        : "cannot prepare a journal segment",
+                          chassis_f_code(rc), chassis_f_str("directory", j->directory));
         CHASSIS_PANIC("prepare segment %x in '%s': %s", job->number, j->directory,
                       chassis_status_text(rc));
     }
