@@ -17,6 +17,7 @@ enum {
     PAUSE_MAX_MS = 30000,
     STABLE_MS = 30000, /* a service that ran this long is restarted without a growing pause */
     COMPLAIN_MS = 10000,
+    LOOK_AT_DATA_MS = 500,
     SETTLE_MS = 500, /* for a replaced instance to register, before the next one leaves */
 };
 
@@ -63,8 +64,39 @@ static void on_settled(struct chassis_timer *timer)
     supervisor_step(in->s);
 }
 
+/* Sets `lost_data`, and tells the user once. A restart would give an empty service that seems well. */
+static void look_at_data(struct instance *in)
+{
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    const char *data = in->started.once ? NULL : dctl_service_data(&arena, &in->started);
+    if (data != NULL && !in->lost_data && data_watch_is_lost(&in->data, data)) {
+        in->lost_data = true;
+        voice_say(
+            &in->voice,
+            "'%s' was moved or removed while in use, so the service stays down: end dctl run, "
+            "put the data back or restore them if you need them, and run it again",
+            data);
+    }
+    chassis_arena_fini(&arena);
+}
+
+/* It is killed, because a drain would write into whatever is at that path now. */
+static void on_look_time(struct chassis_timer *timer)
+{
+    struct instance *in = chassis_container_of(timer, struct instance, data.timer);
+    look_at_data(in);
+    if (in->lost_data) {
+        chassis_child_kill(in->child, SIGKILL);
+    } else {
+        chassis_post_after(in->s->executor, timer, LOOK_AT_DATA_MS * CHASSIS_NS_PER_MS);
+    }
+}
+
 static void become_healthy(struct instance *in)
 {
+    in->data.timer.run = on_look_time;
+    on_look_time(&in->data.timer);
     unsigned long long ms = supervisor_ms_since(in->s, in->started_ns);
     in->state = INSTANCE_HEALTHY;
     in->was_healthy = true;
@@ -176,7 +208,8 @@ static void pause_or_end(struct instance *in, bool failed)
     struct supervisor *s = in->s;
     enum dctl_restart policy = in->service->restart;
     end_turn(in);
-    if (policy == DCTL_RESTART_NEVER || (policy == DCTL_RESTART_ON_FAILURE && !failed)) {
+    if (in->lost_data || policy == DCTL_RESTART_NEVER ||
+        (policy == DCTL_RESTART_ON_FAILURE && !failed)) {
         in->state = INSTANCE_ENDED;
         in->failed = failed;
         in->was_healthy = !failed; /* a job that is done */
@@ -202,6 +235,9 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
     orphans_note(&in->s->orphans, child, false);
     in->child = NULL;
     chassis_cancel(in->s->executor, &in->timer);
+    chassis_cancel(in->s->executor, &in->data.timer);
+    look_at_data(in); /* it may have noticed first */
+    data_watch_close(&in->data);
     if (in->started.auto_ports) {
         unlink(port_file(in, path));
     }
@@ -212,10 +248,10 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
     }
     if (in->s->draining || in->fate == FATE_REMOVE) {
         in->state = INSTANCE_ENDED;
-    } else if (in->state == INSTANCE_STOPPING) {
+    } else if (in->state == INSTANCE_STOPPING && !in->lost_data) {
         in->state = INSTANCE_WAITING;
     } else {
-        pause_or_end(in, exit_code != 0 || signal != 0);
+        pause_or_end(in, exit_code != 0 || signal != 0 || in->lost_data);
     }
     supervisor_step(in->s);
 }
@@ -256,13 +292,18 @@ static const char *const *words_of(const struct instance *in, struct chassis_are
                               "/proc/self/exe");
 }
 
-/* Also makes room for the port file, which may be left from a process that was killed. */
+/* Also makes the folder `data`, because a service makes no parent of an absolute path. Removes the port
+ * file that a killed process may have left. */
 static const char *const *environment_of(const struct instance *in, struct chassis_arena *arena)
 {
     char path[PATH_MAX];
     const char *added[2] = {0};
+    const char *folder = chassis_arena_printf(arena, "%s/data/", in->s->project->context.root);
+    const char *data = dctl_service_data(arena, in->service);
+    if (in->service->auto_ports || (data != NULL && strncmp(data, folder, strlen(folder)) == 0)) {
+        mkdir(folder, 0755);
+    }
     if (in->service->auto_ports) {
-        mkdir(chassis_arena_printf(arena, "%s/data", in->s->project->context.root), 0755);
         unlink(port_file(in, path));
         added[0] = chassis_arena_printf(arena, "DRAFT_SERVICE_NETWORK_PORT_FILE=%s", path);
     }

@@ -5,7 +5,10 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
+#include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -47,16 +50,33 @@ static void signal_groups(struct groups *g, int signal)
     }
 }
 
+/* Also overwrites the command line, which `pkill -f` reads. */
+static void rename_process(void)
+{
+    static const char name[] = "draft-orphans";
+    char line[4096];
+    int fd = open("/proc/self/cmdline", O_RDONLY);
+    ssize_t len = fd >= 0 ? read(fd, line, sizeof line) : 0;
+    if (len > 0) {
+        memset(program_invocation_name, 0, (size_t)len);
+        memcpy(program_invocation_name, name, MIN((size_t)len, sizeof name) - 1);
+    }
+    (void)prctl(PR_SET_NAME, name);
+}
+
 /* It has its own session and name, so that what kills dctl spares it. It holds no other descriptor, so
  * that a reader of dctl's output sees its end. */
-static _Noreturn void reap_orphans(int from)
+static _Noreturn void reap_orphans(int from, const char *ready_file)
 {
     struct groups g = {0};
+    char file[PATH_MAX];
+    snprintf(file, sizeof file, "%s", ready_file != NULL ? ready_file : ""); /* it is in argv */
     (void)setsid();
-    (void)prctl(PR_SET_NAME, "draft-orphans");
+    rename_process();
     (void)dup2(from, STDIN_FILENO);
     closefrom(STDIN_FILENO + 1);
     follow_groups(STDIN_FILENO, &g);
+    (void)unlink(file);
     signal_groups(&g, SIGTERM);
     for (unsigned ms = 0; g.n != 0 && ms < DCTL_GRACE_MS; ms += PAUSE_MS) {
         usleep(PAUSE_MS * 1000);
@@ -66,7 +86,7 @@ static _Noreturn void reap_orphans(int from)
     _exit(0);
 }
 
-int orphans_start(struct orphans *o, struct chassis_error *err)
+int orphans_start(struct orphans *o, const char *ready_file, struct chassis_error *err)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) {
@@ -74,7 +94,7 @@ int orphans_start(struct orphans *o, struct chassis_error *err)
     }
     *o = (struct orphans){.pid = fork(), .pipe = ends[1]};
     if (o->pid == 0) {
-        reap_orphans(ends[0]);
+        reap_orphans(ends[0], ready_file);
     }
     int rc = o->pid < 0 ? chassis_error_code(err, -errno, "start a process") : 0;
     close(ends[0]);

@@ -147,7 +147,8 @@ static void run_step(struct supervisor *s)
     bool may_start = !stop_removed(s) && s->builder.state != BUILDER_BUSY;
     unsigned alive = 0;
     for (struct instance *in = s->instances; in != NULL; in = in->next) {
-        if (in->fate == FATE_REPLACE && s->builder.state == BUILDER_DONE && !s->draining) {
+        if (in->fate == FATE_REPLACE && !in->lost_data && s->builder.state == BUILDER_DONE &&
+            !s->draining) {
             replace(s, in);
         }
         if (in->state == INSTANCE_WAITING && may_start && !in->probing && !s->draining &&
@@ -303,7 +304,7 @@ int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options
         sigaddset(&ours, stop_signals[i]);
     }
     pthread_sigmask(SIG_BLOCK, &ours, NULL);
-    if (orphans_start(&s->orphans, &err) != 0) {
+    if (orphans_start(&s->orphans, options->ready_file, &err) != 0) {
         return dctl_fail(d, &err);
     }
     if (health_prober_open(&s->prober, &err) != 0 ||
