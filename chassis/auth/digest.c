@@ -2,6 +2,7 @@
 
 #include <openssl/evp.h>
 
+#include "auth/internal.h"
 #include "base/assert.h"
 
 struct chassis_digest *chassis_digest_new(void)
@@ -27,4 +28,16 @@ void chassis_digest_end(struct chassis_digest *digest, uint8_t ret_hash[CHASSIS_
 {
     int done = EVP_DigestFinal_ex((EVP_MD_CTX *)digest, ret_hash, NULL);
     CHASSIS_ASSERT(done == 1);
+}
+
+int chassis_auth_digest_file(const char *path, uint8_t ret_hash[CHASSIS_AUTH_MAC_LEN],
+                             struct chassis_error *err)
+{
+    struct chassis_buf bytes = {0};
+    int rc = chassis_auth_file_read(path, 0, &bytes, err);
+    if (rc == 0) {
+        chassis_auth_sha256(chassis_buf_view(&bytes), ret_hash);
+        chassis_auth_wipe(&bytes);
+    }
+    return rc;
 }

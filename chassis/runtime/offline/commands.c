@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <poll.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -29,8 +30,7 @@ int offline_give_to_owner(const struct offline_job *job, const char *directory)
                   : chassis_os_give_to_owner(directory, ".");
 }
 
-/* Reports the result of reading a key file. The data may have been copied without it, so one that is
- * missing or cannot be read is no damage. */
+/* Reports the result of reading a key file. Only CHASSIS_CORRUPT is damage. */
 static void report_key_file(const struct chassis_error *err, void *data)
 {
     struct offline_job *job = data;
@@ -38,8 +38,7 @@ static void report_key_file(const struct chassis_error *err, void *data)
         offline_fault(chassis_error_text(err), job);
     } else if (err->code != 0) {
         job->unchecked++;
-        fprintf(stderr, "warning: not checked, and a start may fail without it: %s\n",
-                chassis_error_text(err));
+        fprintf(stderr, "warning: not checked: %s\n", chassis_error_text(err));
     }
 }
 
@@ -61,12 +60,14 @@ static void verify_key_files(struct offline_job *job, const char *directory)
         0) {
         report_key_file(&of_secret, job);
     }
-    report_key_file(&of_keys, job);
-    if (of_keys.code != CHASSIS_CORRUPT) { /* else the same file would be named twice */
-        key_digests_verify(job->data_directory, directory, report_key_file, job);
+    unsigned faults = job->faults, unchecked = job->unchecked;
+    key_digests_verify(job->c, directory, report_key_file, job);
+    if (job->faults == faults && (job->unchecked == unchecked || of_keys.code == CHASSIS_CORRUPT)) {
+        report_key_file(&of_keys, job); /* otherwise the same file would be named twice */
     }
     if (job->faults != before) {
-        printf("repair: put a sound copy of the key file back: see docs/guide/recovery.md\n");
+        printf("repair: put a sound copy of the key back, or remove a damaged node.key: see "
+               "docs/guide/recovery.md\n");
     }
 }
 
@@ -77,12 +78,18 @@ void chassis_runtime_with_key_verifier(struct chassis *c, runtime_key_verifier *
     c->verify_keys_data = data;
 }
 
+static int note_file(const char *name, void *data)
+{
+    return 1;
+}
+
 static int verify(const struct offline_storage *storage, struct offline_job *job)
 {
     struct chassis_disk *disk = chassis_disk_posix();
     struct chassis_file *lock = NULL;
     const char *directory = storage->directory(job);
-    if (access(directory, F_OK) != 0 && errno == ENOENT) {
+    int listed = disk->ops->list(disk, directory, note_file, NULL);
+    if (listed == 0 || listed == -ENOENT) { /* a failed restore leaves an empty directory */
         fprintf(stderr,
                 "no data in '%s': name the node's directory with --service.data_directory\n",
                 directory == job->consensus ? job->data_directory : directory);
@@ -108,8 +115,7 @@ static int verify(const struct offline_storage *storage, struct offline_job *job
     }
     printf("sound: '%s'\n", directory);
     if (job->unchecked != 0) {
-        printf(
-            "not checked: key files that are missing or cannot be read; the node may not start\n");
+        printf("not checked: the keys in the warnings, so the node may not start\n");
     }
     return 0;
 }
@@ -192,10 +198,23 @@ static int check_node_is_stopped(const char *directory, struct chassis_error *er
                                    directory);
 }
 
+/* The parents of an absolute path are not made, because they may be a volume that is not mounted. */
+static int check_parent(const char *directory, struct chassis_error *err)
+{
+    char parent[PATH_MAX];
+    snprintf(parent, sizeof parent, "%s", directory);
+    const char *folder = dirname(parent);
+    return directory[0] == '/' && access(folder, F_OK) != 0 && errno == ENOENT
+               ? chassis_error_set(err, -ENOENT, "there is no '%s': mount or create it first",
+                                   folder)
+               : 0;
+}
+
 static int check_and_restore(const struct offline_storage *storage, struct offline_job *job,
                              struct chassis_error *err)
 {
     if (offline_check_project(job, storage->directory(job), err) != 0 ||
+        check_parent(job->data_directory, err) != 0 ||
         check_node_is_stopped(job->consensus, err) != 0) {
         return err->code;
     }

@@ -1,9 +1,10 @@
-/* The digests of the key files that a node last read. A secret has no checksum, so only they show that
- * a digit has changed.
+/* The digests of a node's key files. A secret has no checksum, so only they show that a digit has
+ * changed. The first digest of a file is kept, because a start cannot know whether a change was meant.
  *
- * They are in the small file `key-digests` in the storage's folder, and so move with the data. Its
- * payload has two blocks for each file: the path and the SHA-256 of its bytes. The path is relative to
- * the data directory if the file is in there, and otherwise absolute.
+ * They are in the small file KEY_DIGESTS_FILE in the storage's folder, and so move with the data. Its
+ * payload has for each key: a block with its name, a byte that says whether it was in the data
+ * directory, and the SHA-256 of its file. A name is that of a shared file (cluster/service.h), or of a
+ * file in such a folder, as "keys/0.pem". So the configuration says where a key is now.
  * Threads: one at a time; blocking.
  */
 #ifndef CHASSIS_RUNTIME_OFFLINE_KEY_DIGESTS_H
@@ -11,13 +12,15 @@
 
 #include <chassis/chassis.h>
 
-/* Notes all key files that the service uses now, and logs each one that has changed. `directory` is the
- * storage's folder. A failure is only logged, because the service works without the digests. */
-void key_digests_note(struct chassis *c, const char *directory, const char *const *files, size_t n);
-/* Reports each noted file that has changed or vanished as CHASSIS_CORRUPT, and one that cannot be read
- * with its -errno. */
+#define KEY_DIGESTS_FILE "key-digests"
+
+/* Notes all keys that the service uses now, and logs each one that has changed or is gone. `directory`
+ * is the storage's folder. False if they were not saved, which is logged; the service works without. */
+bool key_digests_note(struct chassis *c, const char *directory, const char *const *names, size_t n);
+/* Reports each noted key that has changed or vanished as CHASSIS_CORRUPT, and what cannot be compared
+ * with another code. */
 typedef void key_digests_report(const struct chassis_error *err, void *data);
-void key_digests_verify(const char *data_directory, const char *directory,
-                        key_digests_report *report, void *data);
+void key_digests_verify(struct chassis *c, const char *directory, key_digests_report *report,
+                        void *data);
 
 #endif

@@ -22,18 +22,21 @@ struct entry {
     const char *folder, *directory; /* the project's, and where it runs; "" or ending in a slash */
 };
 
-/* The folder of the nearest draft.yaml, as "", "../", "../../" and so on. NULL if there is none. */
-static const char *find_folder(struct chassis_arena *arena)
+/* The folder of the nearest draft.yaml, as "", "../", "../../" and so on. If that file is a link, it is the
+ * folder of its target. NULL if there is none. */
+static const char *find_folder(struct chassis_arena *arena, const char **ret_file)
 {
-    char here[PATH_MAX];
+    char here[PATH_MAX], real[PATH_MAX];
     const char *up = "";
     if (getcwd(here, sizeof here) == NULL) {
         return NULL;
     }
     for (char *end = strchr(here, '\0'); end != NULL; end = strrchr(here, '/')) {
         *end = '\0';
-        if (access(chassis_arena_printf(arena, "%s/draft.yaml", here), F_OK) == 0) {
-            return up;
+        *ret_file = chassis_arena_printf(arena, "%s/draft.yaml", here);
+        if (realpath(*ret_file, real) != NULL) {
+            *strrchr(real, '/') = '\0';
+            return strcmp(real, here) == 0 ? up : chassis_arena_printf(arena, "%s/", real);
         }
         up = chassis_arena_printf(arena, "%s../", up);
     }
@@ -147,7 +150,7 @@ static const char *find_data(const struct entry *e)
 }
 
 /* As realpath, for a directory that need not exist yet. */
-static struct chassis_view make_absolute(struct chassis_arena *arena, const char *path)
+static const char *make_absolute(struct chassis_arena *arena, const char *path)
 {
     char here[PATH_MAX];
     const char *base = path[0] != '/' && getcwd(here, sizeof here) != NULL ? here : "";
@@ -162,7 +165,26 @@ static struct chassis_view make_absolute(struct chassis_arena *arena, const char
             done = realpath(done, here) != NULL ? chassis_arena_strdup(arena, here) : done;
         }
     }
-    return chassis_view_str(done);
+    return done;
+}
+
+static bool is_same_path(struct chassis_arena *arena, const char *a, const char *b)
+{
+    return strcmp(make_absolute(arena, a), make_absolute(arena, b)) == 0;
+}
+
+/* Quoted if a shell needs that. */
+static const char *print_option(struct chassis_arena *arena, const char *key, const char *path)
+{
+    if (strpbrk(path, " \t\n!\"#$&'()*;<>?[\\]`{|}~") == NULL) {
+        return chassis_arena_printf(arena, "--%s=%s", key, path);
+    }
+    char *rest = chassis_arena_strdup(arena, path);
+    const char *done = strsep(&rest, "'");
+    while (rest != NULL) {
+        done = chassis_arena_printf(arena, "%s'\\''%s", done, strsep(&rest, "'"));
+    }
+    return chassis_arena_printf(arena, "--%s='%s'", key, done);
 }
 
 /* The options that restore to where the service reads. NULL if the job does so. */
@@ -171,14 +193,16 @@ static const char *find_options(const struct entry *e, const struct offline_job 
 {
     const char *key = chassis_arena_printf(e->arena, "%s.journal.directory", job->c->name);
     const char *data = find_data(e), *journal = find_path(e, key, NULL);
-    if (chassis_view_eq(make_absolute(e->arena, data),
-                        make_absolute(e->arena, job->data_directory)) &&
-        (journal == NULL ||
-         chassis_view_eq(make_absolute(e->arena, journal), make_absolute(e->arena, storage)))) {
+    if (journal == NULL && runtime_origin(job->c->config, key, strlen(key)) != NULL) {
+        journal = chassis_arena_printf(e->arena, "%s/journal", data);
+    }
+    if (is_same_path(e->arena, data, job->data_directory) &&
+        (journal == NULL || is_same_path(e->arena, journal, storage))) {
         return NULL;
     }
-    const char *option = chassis_arena_printf(e->arena, "--" DATA_KEY "=%s", data);
-    return journal != NULL ? chassis_arena_printf(e->arena, "%s --%s=%s", option, key, journal)
+    const char *option = print_option(e->arena, DATA_KEY, data);
+    return journal != NULL ? chassis_arena_printf(e->arena, "%s %s", option,
+                                                  print_option(e->arena, key, journal))
                            : option;
 }
 
@@ -209,21 +233,51 @@ static const char *compare_services(struct entry e, const struct offline_job *jo
     return all;
 }
 
-/* As compare_services, for the nearest draft.yaml. "" without one. */
-static const char *compare_project(struct chassis_arena *arena, const struct offline_job *job,
-                                   const char *storage)
+/* What the user should know before the restore. */
+struct verdict {
+    const char *text; /* NULL = nothing */
+    bool is_wrong;    /* dctl run will not find the data */
+};
+
+static struct verdict judge_directory(struct chassis_arena *arena, const struct offline_job *job,
+                                      const char *storage, bool is_default)
 {
     struct chassis_yaml *yaml;
-    struct chassis_error ignored = {0}; /* dctl run reports a wrong file */
-    const char *folder = find_folder(arena);
-    if (folder == NULL || chassis_yaml_load(chassis_arena_printf(arena, "%sdraft.yaml", folder),
-                                            &yaml, &ignored) != 0) {
-        return "";
+    struct chassis_error why = {0};
+    const char *file, *folder = find_folder(arena, &file);
+    const char *data = make_absolute(arena, job->data_directory);
+    const char *option = print_option(arena, DATA_KEY, data);
+    if (folder == NULL) {
+        return (struct verdict){
+            .text = is_default ? chassis_arena_printf(arena,
+                                                      "this is the default directory, so start the "
+                                                      "node in this folder, or with %s",
+                                                      option)
+                               : NULL};
+    }
+    if (chassis_yaml_load(file, &yaml, &why) != 0) {
+        return (struct verdict){
+            chassis_arena_printf(arena, "it is not known which directory dctl run reads: %s",
+                                 chassis_error_text(&why)),
+            true};
     }
     struct entry project = {.arena = arena, .root = chassis_yaml_root(yaml), .folder = folder};
     const char *options = compare_services(project, job, storage);
     chassis_yaml_free(yaml);
-    return options;
+    if (options != NULL && options[0] != '\0') {
+        return (struct verdict){
+            chassis_arena_printf(arena, "dctl run reads other data: for this project, give %s",
+                                 options),
+            true};
+    }
+    return (struct verdict){
+        .text =
+            options != NULL && is_default
+                ? chassis_arena_printf(arena,
+                                       "no command in '%s' begins with %s, so make sure that it "
+                                       "runs with %s; dctl run may give it data/NAME instead",
+                                       file, job->c->name, option)
+                : NULL};
 }
 
 int offline_check_project(const struct offline_job *job, const char *storage,
@@ -233,21 +287,11 @@ int offline_check_project(const struct offline_job *job, const char *storage,
     int rc = 0;
     chassis_arena_init(&arena, NULL, 0, 0);
     bool is_default = runtime_origin(job->c->config, DATA_KEY, strlen(DATA_KEY)) == NULL;
-    const char *options = compare_project(&arena, job, storage);
-    if (options != NULL && options[0] != '\0') {
-        const char *advice = chassis_arena_printf(
-            &arena, "dctl run does not read '%s': for this project, give %s", storage, options);
-        if (is_default) {
-            rc = chassis_error_set(err, CHASSIS_CONFIG, "%s", advice);
-        } else {
-            fprintf(stderr, "%s: warning: %s\n", job->c->name, advice);
-        }
-    } else if (options != NULL && is_default) {
-        struct chassis_view data = make_absolute(&arena, job->data_directory);
-        fprintf(stderr,
-                "%s: restoring into the default directory: start the node in this folder, or with "
-                "--" DATA_KEY "=%.*s\n",
-                job->c->name, CHASSIS_VIEW_ARG(data));
+    struct verdict verdict = judge_directory(&arena, job, storage, is_default);
+    if (verdict.is_wrong && is_default) {
+        rc = chassis_error_set(err, CHASSIS_CONFIG, "%s", verdict.text);
+    } else if (verdict.text != NULL) {
+        fprintf(stderr, "%s: warning: %s\n", job->c->name, verdict.text);
     }
     chassis_arena_fini(&arena);
     return rc;

@@ -56,10 +56,11 @@ static bool is_in_use(const struct cat_device_port *p)
     return found;
 }
 
-static void note_digest(const struct cat_device_port *p, const char *path)
+static void note_digest(const struct cat_device_port *p)
 {
-    key_digests_note(p->chassis, runtime_streams_wanted(p->chassis)->options.journal.directory,
-                     &path, 1);
+    static const char *const name = "devices.secret";
+    (void)key_digests_note(p->chassis,
+                           runtime_streams_wanted(p->chassis)->options.journal.directory, &name, 1);
 }
 
 static int save_secret(struct cat_device_port *p, const char *path, struct chassis_error *err)
@@ -70,7 +71,7 @@ static int save_secret(struct cat_device_port *p, const char *path, struct chass
                                        chassis_view(text, sizeof text - 1), err);
     p->unsaved = rc != 0;
     if (rc == 0) {
-        note_digest(p, path);
+        note_digest(p);
     }
     return rc;
 }
@@ -97,7 +98,7 @@ static int share_secret(struct cat_device_port *p, struct chassis_error *err)
     secret_path(chassis_runtime_settings(p->chassis), p, path);
     int rc = chassis_auth_secret_open(path, false, &p->secret, err);
     if (rc == 0) {
-        note_digest(p, path);
+        note_digest(p);
     } else if (rc == -ENOENT) {
         struct chassis_consensus_status status;
         chassis_consensus_status(chassis_consensus(p->chassis), &status);
@@ -132,7 +133,7 @@ int cat_device_port_secret(struct cat_device_port *p, struct chassis_error *err)
     bool in_use = is_in_use(p);
     int rc = chassis_auth_secret_open(path, !in_use, &p->secret, err);
     if (rc == 0) {
-        note_digest(p, path);
+        note_digest(p);
     } else if (rc == -ENOENT && in_use) {
         rc = refuse_missing(path, err);
     }

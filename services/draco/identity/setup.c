@@ -13,7 +13,7 @@
 #include "runtime/runtime.h"
 #include "runtime/validate.h"
 
-enum { LOOK_MS = 1000, LOOK_WITHOUT_KEY_MS = 50, PATIENCE_MS = 5000 };
+enum { LOOK_MS = 1000, LOOK_WITHOUT_KEY_MS = 50, PATIENCE_MS = 5000, NOTE_AGAIN_MS = 30000 };
 
 CONFIG_TABLE(draco_identity_table, draco_identity_options, DRACO_IDENTITY_KEYS);
 
@@ -25,6 +25,7 @@ static struct {
     struct chassis_error logged;
     unsigned without_key_ms;
     uint32_t noted; /* draco_keys_loads when the digests were last noted */
+    uint64_t note_again_ns;
     atomic_bool has_key;
 } watch;
 
@@ -56,34 +57,28 @@ static bool is_alone(void)
     return status.n_members == 1;
 }
 
-static void keys_directory(const struct chassis_settings *settings, void *data,
-                           char ret_path[PATH_MAX])
-{
-    const char *named = draco_identity.options.directory;
-    if (named[0] != '\0') {
-        snprintf(ret_path, PATH_MAX, "%s", named);
-    } else {
-        snprintf(ret_path, PATH_MAX, "%s/keys", settings->data_directory);
-    }
-}
-
+/* Does so whenever the files have been read, and after a pause if it has failed. */
 static void note_digests(void)
 {
     struct draco_mac list[DRACO_KEYS_MAX];
-    const char *files[2 * DRACO_KEYS_MAX];
-    char directory[PATH_MAX];
+    const char *names[2 * DRACO_KEYS_MAX];
     struct chassis_arena arena;
+    uint32_t loads = draco_keys_loads(draco_identity.keys);
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (loads == watch.noted && now_ns < watch.note_again_ns) {
+        return;
+    }
     size_t n = draco_keys_list(draco_identity.keys, list);
     chassis_arena_init(&arena, NULL, 0, 0);
-    keys_directory(draco_identity.settings, NULL, directory);
     for (size_t i = 0; i < n; i++) {
-        files[2 * i] = chassis_arena_printf(&arena, "%s/%s.secret", directory, list[i].key);
-        files[2 * i + 1] = chassis_arena_printf(&arena, "%s/%s.pem", directory, list[i].key);
+        names[2 * i] = chassis_arena_printf(&arena, "keys/%s.secret", list[i].key);
+        names[2 * i + 1] = chassis_arena_printf(&arena, "keys/%s.pem", list[i].key);
     }
-    key_digests_note(
-        draco_identity.chassis,
-        chassis_arena_printf(&arena, "%s/consensus", draco_identity.settings->data_directory),
-        files, 2 * n);
+    const char *directory =
+        chassis_arena_printf(&arena, "%s/consensus", draco_identity.settings->data_directory);
+    bool saved = key_digests_note(draco_identity.chassis, directory, names, 2 * n);
+    watch.noted = loads;
+    watch.note_again_ns = saved ? UINT64_MAX : now_ns + NOTE_AGAIN_MS * CHASSIS_NS_PER_MS;
     chassis_arena_fini(&arena);
 }
 
@@ -91,9 +86,7 @@ static void look(struct chassis_timer *timer)
 {
     struct chassis_error err = {0}, missing = {0};
     struct draco_mac mac;
-    if (draco_keys_reload(draco_identity.keys, &err) == 0 &&
-        watch.noted != draco_keys_loads(draco_identity.keys)) {
-        watch.noted = draco_keys_loads(draco_identity.keys);
+    if (draco_keys_reload(draco_identity.keys, &err) == 0) {
         note_digests();
     }
     if (is_alone()) {
@@ -160,6 +153,17 @@ static int start_verifier(struct draco_identity *self, struct chassis_error *err
             "OIDC needs both draco.identity.issuer and draco.identity.audience");
     }
     return chassis_runtime_verifier_start(self->chassis, &options, &self->issuer, err);
+}
+
+static void keys_directory(const struct chassis_settings *settings, void *data,
+                           char ret_path[PATH_MAX])
+{
+    const char *named = draco_identity.options.directory;
+    if (named[0] != '\0') {
+        snprintf(ret_path, PATH_MAX, "%s", named);
+    } else {
+        snprintf(ret_path, PATH_MAX, "%s/keys", settings->data_directory);
+    }
 }
 
 static int verify_keys(struct chassis *c, void *data, struct chassis_error *err)

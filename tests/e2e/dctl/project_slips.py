@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import shlex
 import shutil
 import signal
 import socket
@@ -10,9 +11,10 @@ from pathlib import Path
 
 import lib  # noqa: F401
 from e2e import check, main, processes, run, wait_for
-from project import Project
+from project import Project, started
 
 OPTION, VARIABLE = "--service.data_directory", "DRAFT_SERVICE_DATA_DIRECTORY"
+PORT = "DRAFT_SERVICE_NETWORK_BIND_PORT"
 YAML = """\
 name: slips
 endpoint: 127.0.0.1:{0}
@@ -76,7 +78,7 @@ def make_project_of(running, *entries, top=""):
     project.write("own.yaml", "service: {data-directory: own}")
     project.write("sub/own.yaml", "service.data_directory: inner")
     (project.folder / "link").symlink_to(".")
-    return project, {"DRAFT_SERVICE_NETWORK_BIND_PORT": str(port)}
+    return project, {PORT: str(port)}
 
 
 def the_advice_of_a_restore_is_what_dctl_run_reads(running):
@@ -90,7 +92,7 @@ def the_advice_of_a_restore_is_what_dctl_run_reads(running):
             ("blueprint", "data/b0", "environment: {}"),
             ("blueprint", "top", f"environment: {{{VARIABLE}: top}}"),
             (f"{processes.BIN}/blueprint --service.data-directory state", "state"),
-            (f"[blueprint, {OPTION}=my data]", "my data"),
+            (f"[blueprint, {OPTION}=Jo's data]", "Jo's data"),
             (f"blueprint '{OPTION}'=my\\ \"data\"", "my data"),
             ("blueprint --config own.yaml", "own", "environment: {}"),
             ("blueprint, directory: sub", "sub/data"),
@@ -99,23 +101,26 @@ def the_advice_of_a_restore_is_what_dctl_run_reads(running):
         project, env = make_project_of(running, f"command: {entry}", top="".join(top))
         done = call(project.folder, "blueprint", "--restore", file)
         if read:
-            check(done.code == 2 and f"give {OPTION}={read}\n" in done.err, f"{entry}: {done.err}")
+            check(done.code == 2 and shlex.split(done.err.partition(" give ")[2]) == [f"{OPTION}={read}"],
+                  f"{entry}: {done.err}")
             done = call(project.folder, "blueprint", "--restore", file, f"{OPTION}={read}")
         check(done.code == 0 and done.err == "", f"{entry}: restored {done.err}")
         project.run(env=env).healthy()
-        wait_for("the record", lambda at=project.folder: "teal" in call(at, "dctl", "kv", "get", "colour").out)
+        wait_for("the record",
+                 lambda at=project.folder: "teal" in call(at, "dctl", "kv", "get", "colour").out)
         project.stop()
 
 
 def a_restore_that_may_go_astray_says_so(running):
     file, events = make_backup(running), make_backup(running, "catalyst")
-    two, _ = make_project_of(running, "command: draft-blueprint, ports: auto", "command: blueprint, ports: auto")
+    two, _ = make_project_of(running, "command: draft-blueprint, ports: auto",
+                             "command: blueprint, ports: auto")
     done = call(two.folder, "blueprint", "--restore", file)
     check(done.code == 2 and f"{OPTION}=data/b0 or {OPTION}=data/b1" in done.err, done.err)
     done = call(two.folder, "blueprint", "--restore", file, f"{OPTION}=data/b1")
     check(done.code == 0 and done.err == "", f"either is accepted {done.err}")
     done = call(two.folder, "blueprint", "--restore", file, f"{OPTION}=data")
-    check(done.code == 0 and "warning: dctl run does not read 'data/consensus'" in done.err, done.err)
+    check(done.code == 0 and "warning: dctl run reads other data" in done.err, done.err)
     for folder in make_project_of(running, "command: ./start.sh")[0].folder, running.directory("none"):
         done = call(folder, "blueprint", "--restore", file)
         check(done.code == 0 and f"{OPTION}={os.path.realpath(folder)}/data" in done.err, done.err)
@@ -124,6 +129,21 @@ def a_restore_that_may_go_astray_says_so(running):
     check(done.code == 2 and "--catalyst.journal.directory=events" in done.err, done.err)
     done = call(apart.folder, "catalyst", "--restore", events, *done.err.partition(" give ")[2].split())
     check(done.code == 0 and done.err == "", f"the advice is accepted {done.err}")
+    plain, _ = make_project_of(running, "command: catalyst")
+    done = call(plain.folder, "catalyst", "--restore", events, "--catalyst.journal.directory=events")
+    check(done.code == 2 and "--catalyst.journal.directory=data/journal" in done.err, done.err)
+    linked = Path(running.directory("linked"))
+    (linked / "draft.yaml").symlink_to(two.folder / "draft.yaml")
+    done = call(linked, "blueprint", "--restore", file)
+    check(done.code == 2 and f"{two.folder.resolve()}/data/b0" in done.err, f"a link is followed {done.err}")
+    plain.write("draft.yaml", "services: [x")
+    done = call(plain.folder, "blueprint", "--restore", file)
+    check(done.code == 2 and "draft.yaml:" in done.err, f"a file that cannot be read is named {done.err}")
+    done = call(linked, "blueprint", "--restore", file, f"{OPTION}={linked}/volume/b")
+    check(done.code == 1 and f"no '{linked}/volume': mount or create it" in done.err, done.err)
+    check(call(linked, "catalyst", "--restore", file, f"{OPTION}=failed").code != 0, "another service's file")
+    done = call(linked, "catalyst", "--verify", f"{OPTION}=failed")
+    check(done.code == 1 and "no data" in done.err, f"a failed restore is not sound {done.out}")
     apart.write("new/node.key", "")
     (apart.folder / "new/node.key").chmod(0o600)
     done = call(apart.folder, "blueprint", "--restore", file, f"{OPTION}=new")
@@ -134,9 +154,14 @@ def a_killed_run_leaves_no_service(running):
     project = make_project(running)
     project.edit("draft.yaml", "services:\n",
                  "services:\n  - {name: script, command: [sh, -c, 'sleep 600 & echo child $!; wait']}\n")
-    project.run().healthy()
-    pids = wait_for("all", lambda: len(found := re.findall(r"(?:as process|child) (\d+)", project.output())) == 4
-                    and found)
+    project.run("--ready-file", "ready").healthy()
+    wait_for("the ready file", (project.folder / "ready").exists)
+    own = project.server.process.pid
+    helper = Path(f"/proc/{own}/task/{own}/children").read_text("ascii").strip()
+    check(b"run" not in Path(f"/proc/{helper}/cmdline").read_bytes(), "pkill -f spares the helper")
+    wait_for("the script's child", lambda: re.search(r"child \d+", project.output()))
+    pids = re.findall(r"(?:as process|child) (\d+)", project.output())
+    check(len(pids) == 4, "three services and a child")
 
     def is_running(pid):
         with contextlib.suppress(OSError):
@@ -145,9 +170,35 @@ def a_killed_run_leaves_no_service(running):
     project.server.stop(signal.SIGKILL)
     try:
         wait_for("the end of all services", lambda: not any(map(is_running, pids)), 60)
+        check(not (project.folder / "ready").exists(), "and of the ready file")
     finally:
         for pid in filter(is_running, pids):
             os.kill(int(pid), signal.SIGKILL)
+
+
+def a_service_whose_data_go_away_stays_down(running):
+    project, env = make_project_of(running, "command: blueprint", top="environment: {}")
+    project.edit("draft.yaml", "}]", ", health: 'grpc://127.0.0.1:" + env[PORT] + "'}, "
+                 "{name: app, command: [sh, -c, 'sleep 600']}]")
+    project.run(env=env).healthy()  # it makes the folder data
+    ask(project, "kv", "set", "colour", "teal")
+    (project.folder / "data/b0").rename(project.folder / "old")
+    project.until(r"data/b0' was moved or removed while in use(?s:.*)failed for good")
+    check(project.stop() == 1 and started(project.output()) == ["b0", "app"], "it is not started empty")
+    (project.folder / "old").rename(project.folder / "data/b0")
+    project.seen = 0
+    Path(project.log).unlink()
+    project.run(env=env).healthy()
+    check("teal" in ask(project, "kv", "get", "colour"), "its data can be put back")
+
+
+def an_idle_node_notices_that_its_data_were_moved(running):
+    node = running.service("blueprint")
+    processes.pause(2)  # until its first segments are prepared
+    os.rename(node.data, f"{node.data}.old")
+    wait_for("its end", lambda: not node.alive())
+    check("the data were moved or removed while in use" in node.output(), "it says why")
+    processes.RUNNING.discard(node.server)  # the abort is meant
 
 
 def slips_with_a_backup_are_named(running):
@@ -213,5 +264,6 @@ def a_command_before_the_start_names_blueprint(running):
 
 main(a_restore_goes_where_dctl_run_reads, the_advice_of_a_restore_is_what_dctl_run_reads,
      a_restore_that_may_go_astray_says_so, a_killed_run_leaves_no_service,
+     a_service_whose_data_go_away_stays_down, an_idle_node_notices_that_its_data_were_moved,
      slips_with_a_backup_are_named, a_second_run_says_that_the_first_is_running,
      haproxy_ends_with_a_run_whose_data_were_removed, a_command_before_the_start_names_blueprint)

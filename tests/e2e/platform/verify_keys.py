@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """--verify finds the damaged key files that would stop the start, or change a key."""
+import os
+import shutil
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -10,8 +12,8 @@ FILES = {"blueprint": ["node.key"], "catalyst": ["devices.secret"], "draco": ["k
          "drasi": []}
 
 
-def verify(node):
-    return run([f"{processes.BIN}/{node.program}", "--verify", *node.argv()[1:]])
+def verify(node, *flags):
+    return run([f"{processes.BIN}/{node.program}", "--verify", *node.argv()[1:], *flags])
 
 
 def expect_damage(node, file, content):
@@ -52,21 +54,51 @@ def each_key_file_is_read(running):
         check(not any(file.exists() for file in files), "none is made")
 
 
-def a_key_that_was_replaced_is_logged_and_then_sound(running):
+def a_changed_key_stays_damaged_until_that_is_accepted(running):
     for program, name, flags in (("draco", "keys/0.secret", []),
                                  ("catalyst", "devices.secret",
                                   [f"--catalyst.devices.port={processes.free_port()}"])):
         node = running.service(program, flags)
         file = Path(node.data, name)
-        wait_for("the digests", lambda node=node: list(Path(node.data).glob("*/key-digests")))
+        digests, = wait_for("the digests", lambda node=node: list(Path(node.data).glob("*/key-digests")))
         node.stop()
         check("a key file has changed" not in node.output(), "a first start logs no change")
-        file.write_bytes(change_digit(file.read_bytes()))
-        check(verify(node).code == 1, f"{name} has changed")
+        sound = file.read_bytes()
+        file.write_bytes(change_digit(sound))
         node.start()
         wait_for("the warning", lambda node=node: "a key file has changed" in node.output())
         node.stop()
-        check(verify(node).code == 0, "the node has run with it")
+        check(verify(node).code == 1, f"a start does not make {name} sound")
+        file.write_bytes(sound)
+        check(verify(node).code == 0, "the good copy does")
+        file.write_bytes(change_digit(sound))
+        digests.unlink()
+        check(verify(node).code == 0, "and so does the removal of the digests")
+
+
+def the_keys_are_sought_where_the_configuration_says(running):
+    folder = Path(running.directory("keys"))
+    node = running.service("draco", [f"--draco.keys={folder}/old"])
+    wait_for("the digests", Path(node.data, "consensus/key-digests").exists)
+    for ending in "pem", "secret":
+        shutil.copy(folder / f"old/0.{ending}", folder / f".new.{ending}")
+        (folder / f".new.{ending}").rename(folder / f"old/1.{ending}")
+    wait_for("the new key", lambda: b"keys/1.secret" in Path(node.data, "consensus/key-digests").read_bytes())
+    for ending in "secret", "pem":
+        (folder / f"old/0.{ending}").unlink()
+    wait_for("the end of the old one", lambda: "a key is gone" in node.output())
+    node.stop()
+    (folder / "old").rename(folder / "new")
+    check("not checked" in verify(node).out, "they may be on another machine")
+    moved = f"--draco.keys={folder}/new"
+    done = verify(node, moved)
+    check(done.code == 0 and done.err == "", f"a rotation and a move are no damage: {done.out}{done.err}")
+    file = folder / "new/1.secret"
+    file.write_bytes(change_digit(file.read_bytes()))
+    check(verify(node, moved).code == 1, "a changed digit is")
+    file.unlink()
+    os.mkfifo(file)
+    check("not checked" in verify(node, moved).out, "a FIFO does not hold it up")
 
 
 def a_disk_that_cannot_be_written_is_not_called_damaged(running):
@@ -79,5 +111,5 @@ def a_disk_that_cannot_be_written_is_not_called_damaged(running):
     check(done.code == 1 and "cannot check" in done.err and "damaged" not in done.out, done.out + done.err)
 
 
-main(each_key_file_is_read, a_key_that_was_replaced_is_logged_and_then_sound,
-     a_disk_that_cannot_be_written_is_not_called_damaged)
+main(each_key_file_is_read, a_changed_key_stays_damaged_until_that_is_accepted,
+     the_keys_are_sought_where_the_configuration_says, a_disk_that_cannot_be_written_is_not_called_damaged)

@@ -12,6 +12,7 @@
 #include "auth/keyring.h"
 #include "base/hex.h"
 #include "cli/value.h"
+#include "runtime/offline/key_digests.h"
 #include "trust.h"
 
 #define OPERATOR_FOLDER MACHINE_ETC "/operator"
@@ -259,7 +260,12 @@ static int change_devices(struct dctl *d, const struct order *o, struct chassis_
     int rc = replace_secret(d, c.devices_secret, chassis_view(text, sizeof text), err);
     explicit_bzero(secret, sizeof secret);
     explicit_bzero(text, sizeof text);
-    return rc != 0 ? rc : host_systemctl(d, "restart", machine_unit(d, MACHINE_CATALYST), err);
+    if (rc != 0) {
+        return rc;
+    }
+    const char *journal = c.journal != NULL ? c.journal : MACHINE_TEXT(d, "%s/journal", c.data);
+    (void)unlink(MACHINE_TEXT(d, "%s/" KEY_DIGESTS_FILE, journal)); /* the change is meant */
+    return host_systemctl(d, "restart", machine_unit(d, MACHINE_CATALYST), err);
 }
 
 static int clean(struct chassis_error *err)
