@@ -23,15 +23,24 @@ static void append_boot_id(struct chassis_buf *out)
     chassis_buf_append_str(out, id);
 }
 
-/* A file has many paths, and one path names different files in different containers. */
-static void append_file_id(const char *url, struct chassis_buf *out)
+bool sql_find_file(const char *url, char ret_path[PATH_MAX], struct stat *ret_stat)
 {
     const char *path = url + strlen("sqlite:");
     path += strncmp(path, "//", 2) == 0 ? 2 : 0;
-    char bare[PATH_MAX];
+    snprintf(ret_path, PATH_MAX, "%s", path);
+    if (stat(ret_path, ret_stat) == 0) {
+        return true;
+    }
+    ret_path[strcspn(ret_path, "?")] = '\0';
+    return stat(ret_path, ret_stat) == 0;
+}
+
+/* A file has many paths, and one path names different files in different containers. */
+static void append_file_id(const char *url, struct chassis_buf *out)
+{
+    char path[PATH_MAX];
     struct stat st;
-    snprintf(bare, sizeof bare, "%.*s", (int)strcspn(path, "?"), path);
-    if (stat(path, &st) == 0 || stat(bare, &st) == 0) {
+    if (sql_find_file(url, path, &st)) {
         chassis_buf_printf(out, "%ju/%ju", (uintmax_t)st.st_dev, (uintmax_t)st.st_ino);
     } else {
         chassis_buf_append_str(out, path);

@@ -6,10 +6,15 @@
 #ifndef CHASSIS_SQL_ADVERTISE_H
 #define CHASSIS_SQL_ADVERTISE_H
 
+#include <limits.h>
+#include <sys/stat.h>
+
 struct sql_database;
 
 /* Adds the metadata "draft.sqlite.NAME". Processes have the same value if they have the same file.
  * Does nothing for a database on a server. */
 void sql_advertise_file(const struct sql_database *db);
+/* The file of a URL of SQLite. False if it does not exist. */
+bool sql_find_file(const char *url, char ret_path[PATH_MAX], struct stat *ret_stat);
 
 #endif

@@ -1,5 +1,8 @@
 /* What operators see of a database: log, metrics and /readyz. */
+#include <errno.h>
+
 #include "rpc/child.h"
+#include "sql/advertise.h"
 #include "sql/internal.h"
 
 enum {
@@ -27,6 +30,28 @@ void sql_health_init(struct sql_database *db)
         .retries = chassis_counter("chassis_sql_retries_total",
                                    "Transactions and statements that were run again.", &name, 1),
     };
+}
+
+/* Other errors prove nothing. */
+static void look_at_file(struct path_probe *probe)
+{
+    struct sql_file *file = chassis_container_of(probe, struct sql_file, probe);
+    struct stat now;
+    file->has_moved = stat(file->path, &now) == 0
+                          ? now.st_dev != file->device || now.st_ino != file->inode
+                          : errno == ENOENT || errno == ENOTDIR;
+}
+
+void sql_health_note_file(struct sql_database *db)
+{
+    char path[PATH_MAX];
+    struct stat st;
+    if (!db->engine->remote && !db->in_memory && sql_find_file(db->url, path, &st)) {
+        db->file.path = path_pin(db->c, chassis_arena_strdup(&db->c->route_memory, path));
+        db->file.device = st.st_dev;
+        db->file.inode = st.st_ino;
+        db->file.probe.look = look_at_file;
+    }
 }
 
 static uint64_t ms_since(uint64_t then_ns)
@@ -175,7 +200,14 @@ enum chassis_check_state sql_check(void *data, struct chassis_buf *ret_why)
         db->stall = SQL_SOUND;
     }
     int outage = db->outage, stall = db->stall, fault = stall != SQL_SOUND ? stall : db->fault;
-    if (outage != 0 && db->login_refused) {
+    if (db->open && db->file.path != NULL) {
+        path_probe_poll(db->c, &db->file.probe);
+    }
+    if (db->file.has_moved) {
+        chassis_buf_append_str(ret_why,
+                               "the file of the database was moved, removed or replaced, so the "
+                               "next start will lack the writes since then: restart the service");
+    } else if (outage != 0 && db->login_refused) {
         chassis_buf_append_str(ret_why,
                                "the database cannot be used: the password is wrong or missing");
     } else if (outage != 0) {

@@ -10,6 +10,7 @@
 #include "base/list.h"
 #include "os/shard.h"
 #include "runtime/internal.h"
+#include "runtime/paths.h"
 #include "sql/engine.h"
 
 enum {
@@ -86,6 +87,15 @@ enum sql_fault {
     SQL_UNREPLICATED
 };
 
+/* The file of SQLite as it was opened. */
+struct sql_file {
+    const char *path; /* NULL = none */
+    dev_t device;
+    ino_t inode;
+    struct path_probe probe;
+    atomic_bool has_moved;
+};
+
 /* What statements were last seen to wait for. */
 struct sql_stall {
     char cause[64];
@@ -115,10 +125,11 @@ struct sql_database {
     struct sql_metrics metrics;
     struct sql_keeper *keeper;
 
-    atomic_bool login_refused;           /* at the last attempt to connect */
-    atomic_int outage;                   /* the status that showed it; 0 = none */
-    atomic_int fault;                    /* enum sql_fault */
-    _Atomic uint64_t fault_ns;           /* when it last made a statement fail */
+    atomic_bool login_refused; /* at the last attempt to connect */
+    atomic_int outage;         /* the status that showed it; 0 = none */
+    atomic_int fault;          /* enum sql_fault */
+    _Atomic uint64_t fault_ns; /* when it last made a statement fail */
+    struct sql_file file;
     atomic_int stall;                    /* enum sql_fault: what statements wait for */
     _Atomic uint64_t stall_ns;           /* when that was last seen */
     _Atomic uint64_t slow_ns;            /* when a statement of a call was last slow */
@@ -213,6 +224,7 @@ bool sql_unlock(struct sql_slot *slot);
 
 /* health.c */
 void sql_health_init(struct sql_database *db);
+void sql_health_note_file(struct sql_database *db); /* during the boot, once it is open */
 /* Notes what the status of a request says about the database. */
 void sql_observe(struct sql_database *db, int code);
 /* After a commit that has changed rows. */

@@ -114,6 +114,7 @@ static int open_all(struct chassis *c, struct chassis_error *err)
             return chassis_error_wrap(err, "%s", db->name);
         }
         sql_warn_of_columns(db);
+        sql_health_note_file(db);
         db->open = true;
         sql_advertise_file(db);
     }

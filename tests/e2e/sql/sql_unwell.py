@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """Databases that are there, but cannot do all their work."""
+import shutil
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import lib  # noqa: F401
 import ledger
@@ -51,6 +53,18 @@ def sqlite_locked_full_and_damaged(running):
     names(db, "damaged")
 
 
+def sqlite_whose_file_was_replaced(running):
+    db = Ledger(running).start()
+    path = Path(db.service.data, "main.sqlite")
+    path.rename(path.with_name("old"))
+    wait_for("the removal", lambda: "moved, removed or replaced" in db.readiness()[1])
+    path.with_name("old").rename(path)
+    recovers(db, "back")
+    shutil.copy(path, path.with_name("copy"))
+    path.with_name("copy").rename(path)
+    wait_for("the copy", lambda: "moved, removed or replaced" in db.readiness()[1])
+
+
 def postgres_read_only_crowded_and_frozen(running):
     pg = running.add(Postgres())
     cable = running.add(Cable(pg.port))
@@ -74,4 +88,5 @@ def postgres_read_only_crowded_and_frozen(running):
     check(db.metric("up") == 0 and db.service.stop() == 0, "the metric says it too, and the service stops")
 
 
-main(sqlite_locked_full_and_damaged, postgres_read_only_crowded_and_frozen)
+main(sqlite_locked_full_and_damaged, sqlite_whose_file_was_replaced,
+     postgres_read_only_crowded_and_frozen)
