@@ -3,13 +3,15 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "journal/moved.h"
 #include "log/file.h"
 
 _Noreturn void node_fatal(struct chassis_consensus *n, const char *what,
                           const struct chassis_error *err)
 {
     chassis_log_fatal(n->log, what, chassis_f_err(err), chassis_f_str("node", n->self->name));
-    if (err != NULL && err->code == CHASSIS_NO_SPACE) { /* no bug, so no core dump */
+    journal_end_if_moved(n->disk, n->lock, n->directory, n->log); /* that would be the cause */
+    if (err != NULL && err->code == CHASSIS_NO_SPACE) {           /* no bug, so no core dump */
         chassis_log_fatal(n->log, "this process ends: make room and start it again");
         chassis_log_file_flush();
         _exit(1);

@@ -1,11 +1,11 @@
 #include "consensus/space.h"
 
-#include <errno.h>
 #include <sys/param.h>
 
 #include "consensus/node.h"
 #include "consensus/records_options.h"
 #include "consensus/space_text.h"
+#include "journal/moved.h"
 #include "journal/space.h"
 #include "store/checked.h"
 #include "store/shrink.h"
@@ -200,11 +200,9 @@ static void check_disk(struct chassis_consensus *n)
     const char *directory = n->o.records != NULL ? n->o.records->journal.directory : n->directory;
     uint64_t free_bytes;
     n->space.log_bytes = 0;
-    int rc = n->disk->ops->space(n->disk, directory, &free_bytes);
-    if (rc == -ENOENT) { /* ends the process, before it acknowledges what no start would find */
-        chassis_journal_measure_space(n->journal);
-    }
-    if (rc != 0) {
+    journal_end_if_moved(n->disk, n->lock, n->directory,
+                         n->log); /* an idle journal does not look */
+    if (n->disk->ops->space(n->disk, directory, &free_bytes) != 0) {
         free_bytes = UINT64_MAX;
     }
     n->space.free_bytes = free_bytes;

@@ -9,6 +9,7 @@
 
 #include "base/fault.h"
 #include "journal/internal.h"
+#include "journal/moved.h"
 #include "journal/space.h"
 
 uint32_t journal_segment_size(const struct chassis_journal *j, uint32_t number)
@@ -173,6 +174,7 @@ static void prepare_run(struct chassis_task *task)
     struct prepare_job *job = chassis_container_of(task, struct prepare_job, task);
     struct chassis_journal *j = chassis_container_of(job, struct chassis_journal, prepare);
     char path[JOURNAL_PATH_MAX];
+    journal_end_if_moved(j->disk, j->lock, j->directory, j->log);
     for (uint32_t n = job->unlink_from; n < job->unlink_to; n++) {
         journal_segment_path(path, j->directory, n);
         j->disk->ops->unlink(j->disk, path); /* after a failure, the next open removes it */
@@ -231,10 +233,8 @@ static void prepare_done(struct chassis_task *task)
         rc = CHASSIS_NO_SPACE;
     }
     if (rc < 0 && rc != CHASSIS_NO_SPACE) {
-        chassis_log_fatal(j->log,
-                          rc == -ENOENT ? "the data were moved or removed while in use"
-                                        : "cannot prepare a journal segment",
-                          chassis_f_code(rc), chassis_f_str("directory", j->directory));
+        chassis_log_fatal(j->log, "cannot prepare a journal segment", chassis_f_code(rc),
+                          chassis_f_str("directory", j->directory));
         CHASSIS_PANIC("prepare segment %x in '%s': %s", job->number, j->directory,
                       chassis_status_text(rc));
     }

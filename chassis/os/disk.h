@@ -48,6 +48,8 @@ struct chassis_disk_ops {
     int (*space)(struct chassis_disk *disk, const char *path, uint64_t *ret_free_bytes);
     /* Locks the directory until close. -EBUSY if another process has locked it. */
     int (*lock)(struct chassis_disk *disk, const char *path, struct chassis_file **ret_lock);
+    /* Whether the path certainly no longer leads to the locked directory. NULL = it always does. */
+    bool (*has_moved)(struct chassis_file *lock, const char *path);
 };
 
 struct chassis_disk {

@@ -304,6 +304,16 @@ static int posix_lock(struct chassis_disk *disk, const char *path, struct chassi
     return 0;
 }
 
+/* The lock holds the directory open, so a new one cannot get its inode. */
+static bool posix_has_moved(struct chassis_file *lock, const char *path)
+{
+    struct stat held, now;
+    if (stat(path, &now) != 0) {
+        return errno == ENOENT || errno == ENOTDIR;
+    }
+    return fstat(lock->fd, &held) == 0 && (held.st_dev != now.st_dev || held.st_ino != now.st_ino);
+}
+
 static const struct chassis_disk_ops posix_ops = {
     .open = posix_open,
     .close = posix_close,
@@ -319,6 +329,7 @@ static const struct chassis_disk_ops posix_ops = {
     .list = posix_list,
     .space = posix_space,
     .lock = posix_lock,
+    .has_moved = posix_has_moved,
 };
 
 struct chassis_disk *chassis_disk_posix(void)

@@ -204,6 +204,7 @@ struct chassis {
     void *backup_data;
     struct runtime_shared_file shared_files[RUNTIME_SHARED_FILES_MAX];
     unsigned n_shared_files;
+    atomic_bool has_changed_key; /* see offline/key_digests.h */
     int (*verify_keys)(struct chassis *c, void *data, struct chassis_error *err); /* for --verify */
     void *verify_keys_data;
     struct runtime_repository repositories[RUNTIME_REPOSITORIES_MAX];

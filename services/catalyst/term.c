@@ -276,7 +276,8 @@ static enum chassis_check_state check_broker(void *data, struct chassis_buf *ret
     }
     if (t->other_secret) {
         chassis_buf_append_str(ret_why, "catalyst.devices.secret differs from the leader's: give "
-                                        "all nodes the file that the devices' keys come from");
+                                        "all nodes the file that the devices' keys come from, and "
+                                        "remove key-digests where you replace it");
         return CHASSIS_CHECK_DEGRADED;
     }
     return CHASSIS_CHECK_OK;

@@ -556,7 +556,9 @@ static int restore(struct runtime_cluster *k, const char *file, const char *orig
     if (rc != 0) {
         return rc;
     }
-    printf("restored: node '%s' in '%s' up to log index %llu\n", o.name, k->directory,
+    char full[PATH_MAX]; /* it shows a wrong working directory */
+    printf("restored: node '%s' in '%s' up to log index %llu\n", o.name,
+           realpath(k->directory, full) != NULL ? full : k->directory,
            (unsigned long long)restored.index);
     print_id("cluster: ", restored.cluster_id);
     if (o.n_members > 1 && origin == NULL) {

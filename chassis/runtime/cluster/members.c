@@ -7,6 +7,7 @@
 #include "base/hex.h"
 #include "runtime/cluster/service.h"
 #include "runtime/internal.h"
+#include "runtime/offline/key_digests.h"
 
 enum { SHARED_BYTES_MAX = 1 << 20, SHARED_FILES_MAX = 128 };
 
@@ -259,7 +260,10 @@ static void welcome_run(struct chassis_task *task)
 {
     struct welcome *w = chassis_container_of(task, struct welcome, task);
     struct chassis *c = chassis_call_data(w->call);
-    int rc = share(w, CLUSTER_SHARED_CONFIG, chassis_config_file(c->config).path);
+    int rc = key_digests_check(c, &w->err); /* a damaged key must not spread */
+    if (rc == 0) {
+        rc = share(w, CLUSTER_SHARED_CONFIG, chassis_config_file(c->config).path);
+    }
     for (unsigned i = 0; rc == 0 && i < c->n_shared_files; i++) {
         char path[PATH_MAX] = "";
         c->shared_files[i].path(&c->settings, c->shared_files[i].data, path);

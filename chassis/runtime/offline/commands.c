@@ -50,7 +50,7 @@ static struct chassis_error read_service_keys(struct chassis *c)
     return failed ? err : (struct chassis_error){0};
 }
 
-static void verify_key_files(struct offline_job *job, const char *directory)
+static void verify_key_files(struct offline_job *job)
 {
     struct chassis_error of_secret = {0}, of_keys = read_service_keys(job->c);
     char secret[PATH_MAX];
@@ -61,13 +61,12 @@ static void verify_key_files(struct offline_job *job, const char *directory)
         report_key_file(&of_secret, job);
     }
     unsigned faults = job->faults, unchecked = job->unchecked;
-    key_digests_verify(job->c, directory, report_key_file, job);
+    key_digests_verify(job->c, report_key_file, job);
     if (job->faults == faults && (job->unchecked == unchecked || of_keys.code == CHASSIS_CORRUPT)) {
         report_key_file(&of_keys, job); /* otherwise the same file would be named twice */
     }
     if (job->faults != before) {
-        printf("repair: put a sound copy of the key back, or remove a damaged node.key: see "
-               "docs/guide/recovery.md\n");
+        printf("repair: see the section Verify in docs/guide/recovery.md\n");
     }
 }
 
@@ -90,9 +89,11 @@ static int verify(const struct offline_storage *storage, struct offline_job *job
     const char *directory = storage->directory(job);
     int listed = disk->ops->list(disk, directory, note_file, NULL);
     if (listed == 0 || listed == -ENOENT) { /* a failed restore leaves an empty directory */
-        fprintf(stderr,
-                "no data in '%s': name the node's directory with --service.data_directory\n",
-                directory == job->consensus ? job->data_directory : directory);
+        bool is_named =
+            runtime_origin(job->c->config, OFFLINE_DATA_KEY, strlen(OFFLINE_DATA_KEY)) != NULL;
+        fprintf(stderr, "no data in '%s'%s\n",
+                directory == job->consensus ? job->data_directory : directory,
+                is_named ? "" : ": name the node's directory with --" OFFLINE_DATA_KEY);
         return 1;
     }
     if (access(job->consensus, W_OK) != 0 && errno != ENOENT) { /* its files open for writing */
@@ -107,7 +108,7 @@ static int verify(const struct offline_storage *storage, struct offline_job *job
         return 1;
     }
     storage->verify(job);
-    verify_key_files(job, directory);
+    verify_key_files(job);
     disk->ops->close(lock);
     (void)offline_give_to_owner(job, directory); /* lock files */
     if (job->faults != 0) {
@@ -246,8 +247,14 @@ int offline_run(struct chassis *c, const struct offline_storage *storage, const 
         job.id = chassis_runtime_take_value(&c->argc, c->argv, "--restore-id");
     }
     bool verifies = chassis_runtime_take_flag(&c->argc, c->argv, "--verify");
-    if (verifies && storage->takes_repair) {
-        job.repair = chassis_runtime_take_flag(&c->argc, c->argv, "--repair");
+    job.repair = verifies && chassis_runtime_take_flag(&c->argc, c->argv, "--repair");
+    if (job.repair && !storage->takes_repair) {
+        fprintf(stderr,
+                "%s: --repair is for a service with a store: run --verify alone, which says how to "
+                "repair\n",
+                c->name);
+        runtime_free(c);
+        return 2;
     }
     if (job.file == NULL && !verifies) {
         return chassis_run(c);

@@ -10,6 +10,8 @@
 
 #include <chassis/chassis.h>
 
+#define OFFLINE_DATA_KEY "service.data_directory"
+
 struct offline_job {
     struct chassis *c;
     const void *data; /* of offline_run */

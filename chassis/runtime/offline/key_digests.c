@@ -69,14 +69,17 @@ static int read_key(struct chassis *c, struct key *key, char ret_file[PATH_MAX],
     return chassis_auth_digest_file(ret_file, key->digest, err);
 }
 
-static void append_key(struct chassis *c, const char *name, const struct chassis_buf *old,
+/* Returns whether the key has changed. */
+static bool append_key(struct chassis *c, const char *name, const struct chassis_buf *old,
                        const char *path, struct chassis_buf *out)
 {
     struct key now = {0}, noted;
     char file[PATH_MAX];
     snprintf(now.name, sizeof now.name, "%s", name);
     bool is_read = read_key(c, &now, file, NULL) == 0, is_noted = find_noted(old, name, &noted);
-    if (is_read && is_noted && memcmp(now.digest, noted.digest, sizeof now.digest) != 0) {
+    bool has_changed =
+        is_read && is_noted && memcmp(now.digest, noted.digest, sizeof now.digest) != 0;
+    if (has_changed) {
         chassis_log_warn(chassis_logger(c),
                          "a key file has changed, so what the old key signed may be refused: put a "
                          "copy back, or remove the digests if that was meant",
@@ -87,20 +90,24 @@ static void append_key(struct chassis *c, const char *name, const struct chassis
         chassis_buf_append_byte(out, now.inside);
         chassis_buf_append(out, is_noted ? noted.digest : now.digest, sizeof now.digest);
     }
+    return has_changed;
 }
 
-bool key_digests_note(struct chassis *c, const char *directory, const char *const *names, size_t n)
+bool key_digests_note(struct chassis *c, const char *const *names, size_t n)
 {
     struct chassis_disk *disk = chassis_disk_posix();
     struct chassis_buf old = {0}, now = {0};
     struct chassis_error err = {0};
     struct key key, kept;
     char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/" KEY_DIGESTS_FILE, directory);
+    snprintf(path, sizeof path, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
     (void)small_file_read(disk, path, magic, FORMAT, &old, NULL); /* a damaged one is replaced */
+    bool has_changed = false;
     for (size_t i = 0; i < n; i++) {
-        append_key(c, names[i], &old, path, &now);
+        has_changed |= append_key(c, names[i], &old, path, &now);
     }
+    c->has_changed_key = has_changed;
+    (void)disk->ops->mkdir(disk, c->settings.data_directory); /* the write reports a failure */
     for (struct chassis_reader r = chassis_reader(chassis_buf_view(&old)); read_noted(&r, &key);) {
         if (!find_noted(&now, key.name, &kept)) {
             chassis_log_warn(chassis_logger(c), "a key is gone, so what it signed is refused",
@@ -136,14 +143,13 @@ static int verify_key(struct chassis *c, const struct key *noted, const char *pa
     return rc;
 }
 
-void key_digests_verify(struct chassis *c, const char *directory, key_digests_report *report,
-                        void *data)
+void key_digests_verify(struct chassis *c, key_digests_report *report, void *data)
 {
     struct chassis_buf payload = {0};
     struct chassis_error err = {0};
     struct key noted;
     char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/" KEY_DIGESTS_FILE, directory);
+    snprintf(path, sizeof path, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
     int rc = small_file_read(chassis_disk_posix(), path, magic, FORMAT, &payload, &err);
     if (rc != 0 && rc != CHASSIS_NOT_FOUND) {
         err.code = CHASSIS_UNAVAILABLE; /* no damage: the next start replaces it */
@@ -157,4 +163,37 @@ void key_digests_verify(struct chassis *c, const char *directory, key_digests_re
         }
     }
     chassis_buf_fini(&payload);
+}
+
+static void keep_first_damage(const struct chassis_error *err, void *data)
+{
+    struct chassis_error *first = data;
+    if (first->code == 0 && err->code == CHASSIS_CORRUPT) {
+        *first = *err;
+    }
+}
+
+int key_digests_check(struct chassis *c, struct chassis_error *err)
+{
+    struct chassis_error first = {0};
+    key_digests_verify(c, keep_first_damage, &first);
+    return first.code != 0 ? chassis_error_set(err, first.code, "%s", first.text) : 0;
+}
+
+static enum chassis_check_state check_key_files(void *data, struct chassis_buf *ret_why)
+{
+    struct chassis *c = data;
+    if (!c->has_changed_key) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_printf(ret_why,
+                       "a key file has changed, and the log names it: put a copy back, or remove "
+                       "'%s/" KEY_DIGESTS_FILE "' if that was meant; then restart the node",
+                       c->settings.data_directory);
+    return CHASSIS_CHECK_DEGRADED;
+}
+
+void key_digests_add_check(struct chassis *c)
+{
+    chassis_with_check(c, "key_files", check_key_files, c);
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/spelling.h"
@@ -12,8 +13,6 @@
 #include "config/yaml.h"
 #include "runtime/internal.h"
 
-#define DATA_KEY "service.data_directory"
-
 /* A service of draft.yaml. Paths are given from the working directory of this process. */
 struct entry {
     struct chassis_arena *arena;
@@ -21,6 +20,17 @@ struct entry {
     const char *const *words;
     const char *folder, *directory; /* the project's, and where it runs; "" or ending in a slash */
 };
+
+/* Anybody may have put a file into a folder such as /tmp. */
+static bool is_trusted(const char *file, const char *folder)
+{
+    struct stat target, link, around;
+    if (stat(file, &target) != 0 || !S_ISREG(target.st_mode) || lstat(file, &link) != 0) {
+        return false;
+    }
+    bool is_open = stat(folder, &around) == 0 && (around.st_mode & S_IWOTH) != 0;
+    return !is_open || link.st_uid == geteuid() || link.st_uid == around.st_uid;
+}
 
 /* The folder of the nearest draft.yaml, as "", "../", "../../" and so on. If that file is a link, it is the
  * folder of its target. NULL if there is none. */
@@ -34,7 +44,7 @@ static const char *find_folder(struct chassis_arena *arena, const char **ret_fil
     for (char *end = strchr(here, '\0'); end != NULL; end = strrchr(here, '/')) {
         *end = '\0';
         *ret_file = chassis_arena_printf(arena, "%s/draft.yaml", here);
-        if (realpath(*ret_file, real) != NULL) {
+        if (is_trusted(*ret_file, here) && realpath(*ret_file, real) != NULL) {
             *strrchr(real, '/') = '\0';
             return strcmp(real, here) == 0 ? up : chassis_arena_printf(arena, "%s/", real);
         }
@@ -145,7 +155,7 @@ static const char *find_data(const struct entry *e)
                           chassis_yaml_get(e->service, "ports") != NULL;
     const char *own = chassis_arena_printf(e->arena, "%sdata/%s", e->folder,
                                            chassis_yaml_text(e->service, "name", ""));
-    const char *path = find_path(e, DATA_KEY, has_own_folder ? own : NULL);
+    const char *path = find_path(e, OFFLINE_DATA_KEY, has_own_folder ? own : NULL);
     return path != NULL ? path : join_path(e->arena, e->directory, "data");
 }
 
@@ -200,7 +210,7 @@ static const char *find_options(const struct entry *e, const struct offline_job 
         (journal == NULL || is_same_path(e->arena, journal, storage))) {
         return NULL;
     }
-    const char *option = print_option(e->arena, DATA_KEY, data);
+    const char *option = print_option(e->arena, OFFLINE_DATA_KEY, data);
     return journal != NULL ? chassis_arena_printf(e->arena, "%s %s", option,
                                                   print_option(e->arena, key, journal))
                            : option;
@@ -246,7 +256,7 @@ static struct verdict judge_directory(struct chassis_arena *arena, const struct 
     struct chassis_error why = {0};
     const char *file, *folder = find_folder(arena, &file);
     const char *data = make_absolute(arena, job->data_directory);
-    const char *option = print_option(arena, DATA_KEY, data);
+    const char *option = print_option(arena, OFFLINE_DATA_KEY, data);
     if (folder == NULL) {
         return (struct verdict){
             .text = is_default ? chassis_arena_printf(arena,
@@ -286,7 +296,8 @@ int offline_check_project(const struct offline_job *job, const char *storage,
     struct chassis_arena arena;
     int rc = 0;
     chassis_arena_init(&arena, NULL, 0, 0);
-    bool is_default = runtime_origin(job->c->config, DATA_KEY, strlen(DATA_KEY)) == NULL;
+    bool is_default =
+        runtime_origin(job->c->config, OFFLINE_DATA_KEY, strlen(OFFLINE_DATA_KEY)) == NULL;
     struct verdict verdict = judge_directory(&arena, job, storage, is_default);
     if (verdict.is_wrong && is_default) {
         rc = chassis_error_set(err, CHASSIS_CONFIG, "%s", verdict.text);

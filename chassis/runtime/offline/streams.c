@@ -1,5 +1,6 @@
 /* --restore and --verify for streams; see offline/commands.h. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -58,14 +59,15 @@ static int restore(struct offline_job *job, struct chassis_error *err)
     if (rc < 0) {
         return rc;
     }
-    char when[32] = "";
+    char when[32] = "", full[PATH_MAX];
     struct tm tm;
     time_t seconds = (time_t)(summary.time_ns / (int64_t)CHASSIS_NS_PER_S);
     if (gmtime_r(&seconds, &tm) != NULL) {
         strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", &tm);
     }
     printf("restored: %llu records as of %s in '%s', for a lone node\n",
-           (unsigned long long)summary.n_records, when, directory_of(job));
+           (unsigned long long)summary.n_records, when,
+           realpath(directory_of(job), full) != NULL ? full : directory_of(job));
     return 0;
 }
 

@@ -7,6 +7,7 @@
 #include "auth/keyring.h"
 #include "consensus/integrity.h"
 #include "consensus/members/change.h"
+#include "journal/moved.h"
 #include "runtime/repair/auto_join.h"
 #include "runtime/repair/files.h"
 #include "runtime/repair/integrity.h"
@@ -111,6 +112,9 @@ void integrity_add_checks(struct chassis *c)
 {
     char path[PATH_MAX];
     report_loss(c);
+    if (c->settings.raft_join == SETTINGS_JOIN_AUTO) {
+        journal_expect_repair();
+    }
     chassis_with_check(c, "integrity", check_integrity, c);
     c->repair.n_aside = find_aside(c, path);
     if (c->repair.n_aside != 0) {

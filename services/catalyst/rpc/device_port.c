@@ -17,7 +17,6 @@
 #include "runtime/offline/commands.h"
 #include "runtime/offline/key_digests.h"
 #include "runtime/runtime.h"
-#include "runtime/streams_tools.h"
 #include "runtime/validate.h"
 
 enum { HEADER_BYTES_MAX = 8 << 10 }; /* allocated for each connection */
@@ -40,7 +39,8 @@ static int refuse_missing(const char *path, struct chassis_error *err)
     return chassis_error_set(
         err, CHASSIS_CONFIG,
         "'%s' is missing, and the keys of all devices and sites come from it: restore it, or "
-        "write 64 new hexadecimal digits there and add them again",
+        "write 64 new hexadecimal digits there, remove " KEY_DIGESTS_FILE
+        " from the data directory, and add them again",
         path);
 }
 
@@ -59,8 +59,7 @@ static bool is_in_use(const struct cat_device_port *p)
 static void note_digest(const struct cat_device_port *p)
 {
     static const char *const name = "devices.secret";
-    (void)key_digests_note(p->chassis,
-                           runtime_streams_wanted(p->chassis)->options.journal.directory, &name, 1);
+    (void)key_digests_note(p->chassis, &name, 1);
 }
 
 static int save_secret(struct cat_device_port *p, const char *path, struct chassis_error *err)
@@ -446,6 +445,7 @@ void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .data = p});
     chassis_runtime_with_closer(c, close_port, p);
     chassis_runtime_with_key_verifier(c, verify_secret, p);
+    key_digests_add_check(c);
     chassis_runtime_with_shared_file(c, "devices.secret", secret_path, p);
     chassis_with_rpc_handler(c, cat_device_admin_service(p));
 }

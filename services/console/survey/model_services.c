@@ -154,7 +154,8 @@ static void advise_on_crash(struct judge *j, const char *name, struct survey_fin
         return;
     }
     f->advice = JUDGE_TEXT(j,
-                           "%s To see a crash, pipe its container's log into dctl stack, or on its "
+                           "%s To see a crash, read the output of dctl run, pipe its container's "
+                           "log into dctl stack, or on its "
                            "machine: journalctl -u %s | dctl stack",
                            f->advice, judge_word(j, JUDGE_TEXT(j, "*%s*", name)));
 }

@@ -69,14 +69,15 @@ static void note_digests(void)
         return;
     }
     size_t n = draco_keys_list(draco_identity.keys, list);
+    if (n == 0) {
+        return; /* no rotation removes all keys: their folder may come back */
+    }
     chassis_arena_init(&arena, NULL, 0, 0);
     for (size_t i = 0; i < n; i++) {
         names[2 * i] = chassis_arena_printf(&arena, "keys/%s.secret", list[i].key);
         names[2 * i + 1] = chassis_arena_printf(&arena, "keys/%s.pem", list[i].key);
     }
-    const char *directory =
-        chassis_arena_printf(&arena, "%s/consensus", draco_identity.settings->data_directory);
-    bool saved = key_digests_note(draco_identity.chassis, directory, names, 2 * n);
+    bool saved = key_digests_note(draco_identity.chassis, names, 2 * n);
     watch.noted = loads;
     watch.note_again_ns = saved ? UINT64_MAX : now_ns + NOTE_AGAIN_MS * CHASSIS_NS_PER_MS;
     chassis_arena_fini(&arena);
@@ -211,9 +212,14 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     return r;
 }
 
-static bool ready(void *data)
+static enum chassis_check_state check_keys(void *data, struct chassis_buf *ret_why)
 {
-    return watch.has_key;
+    if (watch.has_key) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_append_str(ret_why, "this instance has no signing key that it may use: give all "
+                                    "instances the same files in draco.keys");
+    return CHASSIS_CHECK_FAILING;
 }
 
 void draco_identity_setup(struct chassis *c, struct replica *replica)
@@ -226,5 +232,6 @@ void draco_identity_setup(struct chassis *c, struct replica *replica)
     chassis_runtime_with_key_verifier(c, verify_keys, NULL);
     chassis_runtime_with_shared_file(c, "keys", keys_directory, NULL);
     chassis_runtime_with_closer(c, close_keys, NULL);
-    chassis_with_readiness(c, "keys", ready, NULL);
+    chassis_with_check(c, "keys", check_keys, NULL);
+    key_digests_add_check(c);
 }

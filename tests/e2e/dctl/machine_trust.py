@@ -334,7 +334,7 @@ def a_lone_machine_revokes_and_rotates(running):
         check("needs a new key" in on("n1", "dctl machine rotate --finish"), "the option is remembered")
         check(on("n1", "cat /var/lib/draft/catalyst/devices.secret") != before, "the devices' secret is new")
         on("n1", """sum=$(sha256sum </var/lib/draft/catalyst/devices.secret | cut -c1-64)
-                    od -An -v -tx1 /var/lib/draft/catalyst/journal/key-digests | tr -d ' \\n' | grep $sum""")
+                    od -An -v -tx1 /var/lib/draft/catalyst/key-digests | tr -d ' \\n' | grep $sum""")
         check(len(acme_secrets("n1")) == 2, "and so is Fuse's")
         on("n1", "rm -r /etc/draft/operator; dctl machine renew; dctl events produce --type t '{}'")
         check("2 processes" in on("n1", "dctl machine revoke operator"), "the list travels under rules")

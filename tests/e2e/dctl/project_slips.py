@@ -144,10 +144,21 @@ def a_restore_that_may_go_astray_says_so(running):
     check(call(linked, "catalyst", "--restore", file, f"{OPTION}=failed").code != 0, "another service's file")
     done = call(linked, "catalyst", "--verify", f"{OPTION}=failed")
     check(done.code == 1 and "no data" in done.err, f"a failed restore is not sound {done.out}")
+    check("alone" in call(linked, "catalyst", "--verify", "--repair").err, "--repair is explained")
+    (linked / "draft.yaml").unlink()
+    os.mkfifo(linked / "draft.yaml")
+    done = call(linked, "blueprint", "--restore", file, f"{OPTION}=here")
+    check(f"in '{linked.resolve()}/here/" in done.out, f"a FIFO is no project, the path is whole {done.out}")
     apart.write("new/node.key", "")
     (apart.folder / "new/node.key").chmod(0o600)
     done = call(apart.folder, "blueprint", "--restore", file, f"{OPTION}=new")
     check(done.code == 0 and "node.key" in done.err, f"a key that will stop the start is named: {done.err}")
+
+
+def is_running(pid):
+    with contextlib.suppress(OSError):
+        return Path(f"/proc/{pid}/stat").read_text("ascii").rpartition(") ")[2][0] != "Z"
+    return False
 
 
 def a_killed_run_leaves_no_service(running):
@@ -162,11 +173,6 @@ def a_killed_run_leaves_no_service(running):
     wait_for("the script's child", lambda: re.search(r"child \d+", project.output()))
     pids = re.findall(r"(?:as process|child) (\d+)", project.output())
     check(len(pids) == 4, "three services and a child")
-
-    def is_running(pid):
-        with contextlib.suppress(OSError):
-            return Path(f"/proc/{pid}/stat").read_text("ascii").rpartition(") ")[2][0] != "Z"
-        return False
     project.server.stop(signal.SIGKILL)
     try:
         wait_for("the end of all services", lambda: not any(map(is_running, pids)), 60)
@@ -183,7 +189,7 @@ def a_service_whose_data_go_away_stays_down(running):
     project.run(env=env).healthy()  # it makes the folder data
     ask(project, "kv", "set", "colour", "teal")
     (project.folder / "data/b0").rename(project.folder / "old")
-    project.until(r"data/b0' was moved or removed while in use(?s:.*)failed for good")
+    project.until(r"its data have gone(?s:.*)failed for good")
     check(project.stop() == 1 and started(project.output()) == ["b0", "app"], "it is not started empty")
     (project.folder / "old").rename(project.folder / "data/b0")
     project.seen = 0
@@ -192,13 +198,33 @@ def a_service_whose_data_go_away_stays_down(running):
     check("teal" in ask(project, "kv", "get", "colour"), "its data can be put back")
 
 
-def an_idle_node_notices_that_its_data_were_moved(running):
-    node = running.service("blueprint")
-    processes.pause(2)  # until its first segments are prepared
-    os.rename(node.data, f"{node.data}.old")
-    wait_for("its end", lambda: not node.alive())
-    check("the data were moved or removed while in use" in node.output(), "it says why")
-    processes.RUNNING.discard(node.server)  # the abort is meant
+def a_node_ends_if_its_data_are_replaced_by_a_copy(running):
+    for program, flags, code in (("blueprint", [], 2), ("catalyst", [], 2),
+                                 ("blueprint", ["--raft.join=auto"], 1)):
+        node = running.service(program, flags)
+        shutil.copytree(node.data, f"{node.data}.copy", ignore=shutil.ignore_patterns("*.seg*", "store*"))
+        node.server.process.send_signal(signal.SIGSTOP)  # it must not see the path empty
+        os.rename(node.data, f"{node.data}.old")
+        os.rename(f"{node.data}.copy", node.data)
+        node.server.process.send_signal(signal.SIGCONT)
+        wait_for("its end", lambda node=node: not node.alive())
+        check(node.stop() == code and "moved, removed or replaced" in node.output(), f"{program} says why")
+
+
+def a_script_that_crashes_leaves_no_child(running):
+    project = Project(running)
+    project.write("draft.yaml", """services:
+      - {name: job, once: true, command: [sh, -c, 'sleep 600 >/dev/null 2>&1 & echo meant $!']}
+      - {name: script, restart: never, command: [sh, -c, 'sleep 600 & echo child $!; exit 3']}""")
+    output = project.run().until("exit code 3")
+    meant, child = (re.search(rf"{word} (\d+)", output)[1] for word in ("meant", "child"))
+    try:
+        wait_for("the end of the child", lambda: not is_running(child))
+        project.stop()
+        check(is_running(meant), "what a step has started stays")
+    finally:
+        for pid in filter(is_running, (meant, child)):
+            os.kill(int(pid), signal.SIGKILL)
 
 
 def slips_with_a_backup_are_named(running):
@@ -264,6 +290,7 @@ def a_command_before_the_start_names_blueprint(running):
 
 main(a_restore_goes_where_dctl_run_reads, the_advice_of_a_restore_is_what_dctl_run_reads,
      a_restore_that_may_go_astray_says_so, a_killed_run_leaves_no_service,
-     a_service_whose_data_go_away_stays_down, an_idle_node_notices_that_its_data_were_moved,
+     a_service_whose_data_go_away_stays_down, a_node_ends_if_its_data_are_replaced_by_a_copy,
+     a_script_that_crashes_leaves_no_child,
      slips_with_a_backup_are_named, a_second_run_says_that_the_first_is_running,
      haproxy_ends_with_a_run_whose_data_were_removed, a_command_before_the_start_names_blueprint)

@@ -1,11 +1,13 @@
 #!/usr/bin/python3
 """--verify finds the damaged key files that would stop the start, or change a key."""
+import json
 import os
 import shutil
 from pathlib import Path
 
 import lib  # noqa: F401
 from e2e import check, main, processes, run, wait_for
+from growing import Members
 from small_disk import skip_without_root
 
 FILES = {"blueprint": ["node.key"], "catalyst": ["devices.secret"], "draco": ["keys/0.pem", "keys/0.secret"],
@@ -60,13 +62,16 @@ def a_changed_key_stays_damaged_until_that_is_accepted(running):
                                   [f"--catalyst.devices.port={processes.free_port()}"])):
         node = running.service(program, flags)
         file = Path(node.data, name)
-        digests, = wait_for("the digests", lambda node=node: list(Path(node.data).glob("*/key-digests")))
+        digests = Path(node.data, "key-digests")
+        wait_for("the digests", digests.exists)
         node.stop()
         check("a key file has changed" not in node.output(), "a first start logs no change")
         sound = file.read_bytes()
         file.write_bytes(change_digit(sound))
         node.start()
         wait_for("the warning", lambda node=node: "a key file has changed" in node.output())
+        wait_for("the check", lambda node=node: "key_files" in
+                 json.loads(processes.http(node.url("/readyz"))[2]).get("problems", {}))
         node.stop()
         check(verify(node).code == 1, f"a start does not make {name} sound")
         file.write_bytes(sound)
@@ -79,11 +84,11 @@ def a_changed_key_stays_damaged_until_that_is_accepted(running):
 def the_keys_are_sought_where_the_configuration_says(running):
     folder = Path(running.directory("keys"))
     node = running.service("draco", [f"--draco.keys={folder}/old"])
-    wait_for("the digests", Path(node.data, "consensus/key-digests").exists)
+    wait_for("the digests", Path(node.data, "key-digests").exists)
     for ending in "pem", "secret":
         shutil.copy(folder / f"old/0.{ending}", folder / f".new.{ending}")
         (folder / f".new.{ending}").rename(folder / f"old/1.{ending}")
-    wait_for("the new key", lambda: b"keys/1.secret" in Path(node.data, "consensus/key-digests").read_bytes())
+    wait_for("the new key", lambda: b"keys/1.secret" in Path(node.data, "key-digests").read_bytes())
     for ending in "secret", "pem":
         (folder / f"old/0.{ending}").unlink()
     wait_for("the end of the old one", lambda: "a key is gone" in node.output())
@@ -101,6 +106,20 @@ def the_keys_are_sought_where_the_configuration_says(running):
     check("not checked" in verify(node, moved).out, "a FIFO does not hold it up")
 
 
+def a_changed_key_is_given_to_no_new_member(running):
+    members = Members(running, "draco")
+    first = members.begin()
+    wait_for("the digests", Path(first.data, "key-digests").exists)
+    file, second = Path(first.data, "keys/0.secret"), members.make("second")
+    sound, invitation = file.read_bytes(), members.invite(second)
+    file.write_bytes(change_digit(sound))
+    done = members.join(second, invitation)
+    check(done.code != 0 and "0.secret' has changed" in done.err, done.err)
+    file.write_bytes(sound)
+    done = members.join(second, invitation)
+    check(done.code == 0, f"the sound one is {done.err}")
+
+
 def a_disk_that_cannot_be_written_is_not_called_damaged(running):
     skip_without_root()
     node = running.service("blueprint")
@@ -112,4 +131,5 @@ def a_disk_that_cannot_be_written_is_not_called_damaged(running):
 
 
 main(each_key_file_is_read, a_changed_key_stays_damaged_until_that_is_accepted,
-     the_keys_are_sought_where_the_configuration_says, a_disk_that_cannot_be_written_is_not_called_damaged)
+     the_keys_are_sought_where_the_configuration_says, a_changed_key_is_given_to_no_new_member,
+     a_disk_that_cannot_be_written_is_not_called_damaged)

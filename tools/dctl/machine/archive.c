@@ -429,9 +429,10 @@ static int unpack(struct dctl *d, struct archive *a, const char *file, struct ch
         read(fd, start, sizeof start) == sizeof start && memcmp(start, "DRFT", 4) == 0;
     close(fd);
     if (of_service) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "it is from dctl cluster backup, not from dctl machine backup: to "
-                                 "check it, run SERVICE --restore FILE in an empty folder");
+        return chassis_error_set(
+            err, CHASSIS_INVALID_ARGUMENT,
+            "it is from dctl cluster backup, not from dctl machine backup: to check it, run "
+            "SERVICE --restore FILE --service.data_directory=EMPTY_FOLDER");
     }
     const char *argv[] = {"tar",
                           "--extract",

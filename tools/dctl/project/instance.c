@@ -9,6 +9,7 @@
 #include "base/backoff.h"
 #include "cli/output.h"
 #include "host/stack.h"
+#include "journal/moved.h"
 #include "member/member.h"
 #include "supervisor_internal.h"
 
@@ -17,7 +18,6 @@ enum {
     PAUSE_MAX_MS = 30000,
     STABLE_MS = 30000, /* a service that ran this long is restarted without a growing pause */
     COMPLAIN_MS = 10000,
-    LOOK_AT_DATA_MS = 500,
     SETTLE_MS = 500, /* for a replaced instance to register, before the next one leaves */
 };
 
@@ -64,39 +64,8 @@ static void on_settled(struct chassis_timer *timer)
     supervisor_step(in->s);
 }
 
-/* Sets `lost_data`, and tells the user once. A restart would give an empty service that seems well. */
-static void look_at_data(struct instance *in)
-{
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    const char *data = in->started.once ? NULL : dctl_service_data(&arena, &in->started);
-    if (data != NULL && !in->lost_data && data_watch_is_lost(&in->data, data)) {
-        in->lost_data = true;
-        voice_say(
-            &in->voice,
-            "'%s' was moved or removed while in use, so the service stays down: end dctl run, "
-            "put the data back or restore them if you need them, and run it again",
-            data);
-    }
-    chassis_arena_fini(&arena);
-}
-
-/* It is killed, because a drain would write into whatever is at that path now. */
-static void on_look_time(struct chassis_timer *timer)
-{
-    struct instance *in = chassis_container_of(timer, struct instance, data.timer);
-    look_at_data(in);
-    if (in->lost_data) {
-        chassis_child_kill(in->child, SIGKILL);
-    } else {
-        chassis_post_after(in->s->executor, timer, LOOK_AT_DATA_MS * CHASSIS_NS_PER_MS);
-    }
-}
-
 static void become_healthy(struct instance *in)
 {
-    in->data.timer.run = on_look_time;
-    on_look_time(&in->data.timer);
     unsigned long long ms = supervisor_ms_since(in->s, in->started_ns);
     in->state = INSTANCE_HEALTHY;
     in->was_healthy = true;
@@ -208,7 +177,7 @@ static void pause_or_end(struct instance *in, bool failed)
     struct supervisor *s = in->s;
     enum dctl_restart policy = in->service->restart;
     end_turn(in);
-    if (in->lost_data || policy == DCTL_RESTART_NEVER ||
+    if (in->is_without_data || policy == DCTL_RESTART_NEVER ||
         (policy == DCTL_RESTART_ON_FAILURE && !failed)) {
         in->state = INSTANCE_ENDED;
         in->failed = failed;
@@ -232,12 +201,13 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
 {
     struct instance *in = data;
     char path[PATH_MAX];
-    orphans_note(&in->s->orphans, child, false);
+    if (in->state != INSTANCE_STOPPING && exit_code == 0 && signal == 0) {
+        orphans_note(&in->s->orphans, child, false); /* what it has left running is meant */
+    } else if (in->state != INSTANCE_STOPPING) {
+        (void)kill(-chassis_child_pid(child), SIGTERM); /* the children of a script */
+    }
     in->child = NULL;
     chassis_cancel(in->s->executor, &in->timer);
-    chassis_cancel(in->s->executor, &in->data.timer);
-    look_at_data(in); /* it may have noticed first */
-    data_watch_close(&in->data);
     if (in->started.auto_ports) {
         unlink(port_file(in, path));
     }
@@ -248,10 +218,15 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
     }
     if (in->s->draining || in->fate == FATE_REMOVE) {
         in->state = INSTANCE_ENDED;
-    } else if (in->state == INSTANCE_STOPPING && !in->lost_data) {
+    } else if (in->said_moved && exit_code == 2) { /* restarted, it would be empty and seem well */
+        voice_say(&in->voice, "its data have gone, so it stays down: end dctl run, put them back "
+                              "or restore them if you need them, and run it again");
+        in->is_without_data = true;
+        pause_or_end(in, true);
+    } else if (in->state == INSTANCE_STOPPING) {
         in->state = INSTANCE_WAITING;
     } else {
-        pause_or_end(in, exit_code != 0 || signal != 0 || in->lost_data);
+        pause_or_end(in, exit_code != 0 || signal != 0);
     }
     supervisor_step(in->s);
 }
@@ -276,6 +251,8 @@ static void on_line(struct chassis_child *child, enum chassis_child_stream strea
     struct instance *in = data;
     struct stack stack;
     voice_print(&in->voice, false, line);
+    in->said_moved |= line.len != 0 && memmem(line.data, line.len, JOURNAL_MOVED_TEXT,
+                                              strlen(JOURNAL_MOVED_TEXT)) != NULL;
     if (stack_parse(in->s->d, line, &stack)) {
         print_stack(in, &stack);
     }
@@ -328,6 +305,7 @@ void instance_start(struct instance *in)
     in->started_ns = in->complained_ns = chassis_now_ns(in->s->executor);
     in->state = INSTANCE_STARTING;
     in->fate = FATE_KEEP;
+    in->said_moved = false;
     in->started = *in->service;
     if (in->started.auto_ports) {
         in->started.health = DCTL_HEALTH_HTTP;

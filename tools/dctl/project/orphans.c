@@ -1,4 +1,4 @@
-/* Stops the processes that a killed dctl run leaves behind: see supervisor_internal.h.
+/* Stops the processes that dctl run leaves behind, above all if it is killed: see supervisor_internal.h.
  *
  * A forked process reads from a pipe which process groups start and end. When the pipe closes, it stops
  * those that are left. PR_SET_PDEATHSIG would not do, because it reaches no child of a script.
@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/param.h>
@@ -15,7 +16,7 @@
 
 #include "supervisor_internal.h"
 
-enum { PAUSE_MS = 50 };
+enum { PAUSE_MS = 50, FORGET_MS = 1000, END_MS = 100 };
 /* All instances, those that a changed project has removed, and a build. */
 enum { GROUPS_MAX = 2 * DCTL_SERVICES_MAX * DCTL_INSTANCES_MAX + 1 };
 
@@ -23,22 +24,6 @@ struct groups {
     pid_t ids[GROUPS_MAX];
     size_t n;
 };
-
-/* A message is the id of a group that has started, or the negative of one that has ended. */
-static void follow_groups(int from, struct groups *g)
-{
-    pid_t id;
-    while (read(from, &id, sizeof id) == sizeof id) { /* no signal has a handler */
-        if (id > 0 && g->n < GROUPS_MAX) {
-            g->ids[g->n++] = id;
-        }
-        for (size_t i = 0; id < 0 && i < g->n; i++) {
-            if (g->ids[i] == -id) {
-                g->ids[i] = g->ids[--g->n];
-            }
-        }
-    }
-}
 
 /* Forgets the groups that are gone, because their ids may be used again. */
 static void signal_groups(struct groups *g, int signal)
@@ -48,6 +33,36 @@ static void signal_groups(struct groups *g, int signal)
             g->ids[i - 1] = g->ids[--g->n];
         }
     }
+}
+
+static void note_group(struct groups *g, pid_t id)
+{
+    if (id > 0 && g->n < GROUPS_MAX) {
+        g->ids[g->n++] = id;
+    }
+    for (size_t i = 0; id < 0 && i < g->n; i++) {
+        if (g->ids[i] == -id) {
+            g->ids[i] = g->ids[--g->n];
+        }
+    }
+}
+
+/* A message is the id of a group to stop at the end, its negative for one to forget, or 0 for an orderly
+ * end of dctl. Returns whether that has come. */
+static bool follow_groups(int from, struct groups *g)
+{
+    pid_t id = -1;
+    while (id != 0) {
+        if (poll(&(struct pollfd){.fd = from, .events = POLLIN}, 1, FORGET_MS) <= 0) {
+            signal_groups(g, 0);
+        } else if (read(from, &id, sizeof id) == sizeof id) {
+            note_group(g, id);
+            signal_groups(g, 0);
+        } else {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Also overwrites the command line, which `pkill -f` reads. */
@@ -75,9 +90,10 @@ static _Noreturn void reap_orphans(int from, const char *ready_file)
     rename_process();
     (void)dup2(from, STDIN_FILENO);
     closefrom(STDIN_FILENO + 1);
-    follow_groups(STDIN_FILENO, &g);
-    (void)unlink(file);
-    signal_groups(&g, SIGTERM);
+    if (!follow_groups(STDIN_FILENO, &g)) {
+        (void)unlink(file);
+        signal_groups(&g, SIGTERM);
+    }
     for (unsigned ms = 0; g.n != 0 && ms < DCTL_GRACE_MS; ms += PAUSE_MS) {
         usleep(PAUSE_MS * 1000);
         signal_groups(&g, 0);
@@ -112,7 +128,9 @@ void orphans_note(struct orphans *o, const struct chassis_child *child, bool run
 
 void orphans_stop(struct orphans *o)
 {
-    (void)kill(o->pid, SIGKILL);
-    (void)waitpid(o->pid, NULL, 0);
+    (void)!write(o->pipe, &(pid_t){0}, sizeof(pid_t));
     close(o->pipe);
+    for (unsigned ms = 0; ms < END_MS && waitpid(o->pid, NULL, WNOHANG) == 0; ms++) {
+        usleep(1000); /* it ends at once, unless something is left */
+    }
 }

@@ -104,6 +104,12 @@ static bool may_give_way(const struct supervisor *s, const struct instance *in)
 
 static void replace(struct supervisor *s, struct instance *in)
 {
+    if (in->is_without_data) {
+        voice_say(&in->voice, "stays down until the next dctl run, because its data have gone");
+        in->fate = FATE_KEEP;
+        in->failed = true;
+        return;
+    }
     if (in->state == INSTANCE_HEALTHY) {
         if (!may_give_way(s, in)) {
             return;
@@ -147,8 +153,7 @@ static void run_step(struct supervisor *s)
     bool may_start = !stop_removed(s) && s->builder.state != BUILDER_BUSY;
     unsigned alive = 0;
     for (struct instance *in = s->instances; in != NULL; in = in->next) {
-        if (in->fate == FATE_REPLACE && !in->lost_data && s->builder.state == BUILDER_DONE &&
-            !s->draining) {
+        if (in->fate == FATE_REPLACE && s->builder.state == BUILDER_DONE && !s->draining) {
             replace(s, in);
         }
         if (in->state == INSTANCE_WAITING && may_start && !in->probing && !s->draining &&

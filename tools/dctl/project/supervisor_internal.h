@@ -31,12 +31,6 @@ enum instance_fate {
     FATE_REMOVE,  /* the project no longer has it */
 };
 
-struct data_watch {
-    struct chassis_timer timer;
-    int fd;
-    bool is_open;
-};
-
 /* One process of a service, through all its restarts. */
 struct instance {
     struct instance *next; /* in the order of the project, then the removed ones */
@@ -51,8 +45,8 @@ struct instance {
     struct chassis_buf readiness; /* the body of /readyz, from the probe before a complaint */
     char probe_address[32];       /* from the port file */
     struct chassis_timer timer;   /* the next probe, or the end of a pause or of the grace */
-    struct data_watch data;
-    bool lost_data; /* it is not started again */
+    bool said_moved;              /* the process has logged that its data have gone */
+    bool is_without_data;         /* it has ended for that reason, and is not started again */
     enum instance_state state;
     enum instance_fate fate;
     bool was_healthy; /* at least once, and has not failed for good: its dependents may start */
@@ -141,16 +135,12 @@ void instance_stop(struct instance *in); /* one that has a process */
 void builder_start(struct supervisor *s);
 void builder_stop(struct builder *b); /* a build under way still has to end */
 
-/* data_watch.c */
-/* Whether the directory that an earlier call found at `path` is no longer there. */
-bool data_watch_is_lost(struct data_watch *w, const char *path);
-void data_watch_close(struct data_watch *w);
-
 /* orphans.c */
 /* Call it with the stop signals blocked. `ready_file` may be NULL. */
 int orphans_start(struct orphans *o, const char *ready_file, struct chassis_error *err);
 void orphans_note(struct orphans *o, const struct chassis_child *child, bool runs);
-void orphans_stop(struct orphans *o); /* when no child is left */
+/* When no child is left. What their groups still have is killed after the grace time. */
+void orphans_stop(struct orphans *o);
 
 /* supervisor_output.c */
 void voice_init(struct voice *voice, struct supervisor *s, const char *name, unsigned colour);

@@ -263,8 +263,7 @@ static int change_devices(struct dctl *d, const struct order *o, struct chassis_
     if (rc != 0) {
         return rc;
     }
-    const char *journal = c.journal != NULL ? c.journal : MACHINE_TEXT(d, "%s/journal", c.data);
-    (void)unlink(MACHINE_TEXT(d, "%s/" KEY_DIGESTS_FILE, journal)); /* the change is meant */
+    (void)unlink(MACHINE_TEXT(d, "%s/" KEY_DIGESTS_FILE, c.data)); /* the change is meant */
     return host_systemctl(d, "restart", machine_unit(d, MACHINE_CATALYST), err);
 }
 

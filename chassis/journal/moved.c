@@ -1,0 +1,23 @@
+#include "journal/moved.h"
+
+#include <stdatomic.h>
+#include <unistd.h>
+
+#include "log/file.h"
+
+static atomic_int exit_code = 2;
+
+void journal_expect_repair(void)
+{
+    exit_code = 1;
+}
+
+void journal_end_if_moved(struct chassis_disk *disk, struct chassis_file *lock,
+                          const char *directory, struct chassis_logger *log)
+{
+    if (lock != NULL && disk->ops->has_moved != NULL && disk->ops->has_moved(lock, directory)) {
+        chassis_log_fatal(log, JOURNAL_MOVED_TEXT, chassis_f_str("directory", directory));
+        chassis_log_file_flush();
+        _exit(exit_code);
+    }
+}

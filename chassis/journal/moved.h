@@ -1,0 +1,23 @@
+/* Ends a process whose data were moved, removed or replaced. It would acknowledge writes that the next
+ * start does not find, and a drain would write into whatever is at their path now.
+ *
+ * Threads: any.
+ */
+#ifndef CHASSIS_JOURNAL_MOVED_H
+#define CHASSIS_JOURNAL_MOVED_H
+
+#include <chassis/log.h>
+
+#include "os/disk.h"
+
+/* The message in the log, which dctl run looks for. */
+#define JOURNAL_MOVED_TEXT "the data were moved, removed or replaced while in use"
+
+/* Ends the process unless `directory` is the one that `lock` holds. The exit code is 2, because a restart
+ * would serve other data or none. May block. */
+void journal_end_if_moved(struct chassis_disk *disk, struct chassis_file *lock,
+                          const char *directory, struct chassis_logger *log);
+/* Makes that exit code 1, for a node whose next start fetches its data from the others. */
+void journal_expect_repair(void);
+
+#endif
