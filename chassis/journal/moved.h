@@ -17,7 +17,7 @@
  * would serve other data or none. May block. */
 void journal_end_if_moved(struct chassis_disk *disk, struct chassis_file *lock,
                           const char *directory, struct chassis_logger *log);
-/* Makes that exit code 1, for a node whose next start fetches its data from the others. */
-void journal_expect_repair(void);
+/* Whether the next start would fetch the data from other nodes. Then that exit code is 1. */
+void journal_expect_repair(bool is_expected);
 
 #endif

@@ -204,9 +204,9 @@ enum chassis_check_state sql_check(void *data, struct chassis_buf *ret_why)
         path_probe_poll(db->c, &db->file.probe);
     }
     if (db->file.has_moved) {
-        chassis_buf_append_str(ret_why,
-                               "the file of the database was moved, removed or replaced, so the "
-                               "next start will lack the writes since then: restart the service");
+        chassis_buf_append_str(
+            ret_why, "the file of the database was moved, removed or replaced, and writes still go "
+                     "to the old one: put it back, or restart the service if that was meant");
     } else if (outage != 0 && db->login_refused) {
         chassis_buf_append_str(ret_why,
                                "the database cannot be used: the password is wrong or missing");

@@ -14,6 +14,7 @@
 #include "runtime/cluster/service.h"
 #include "runtime/crash/ends.h"
 #include "runtime/internal.h"
+#include "runtime/offline/key_digests.h"
 #include "runtime/repair/files.h"
 
 #define CONFIG_COPY "cluster-config.yaml"
@@ -221,10 +222,17 @@ static int write_shared(struct joining *j, const CL(SharedFile) * file, struct c
     if (strcmp(file->name, CLUSTER_SHARED_CONFIG) == 0) {
         return write_config(j, content, err);
     }
+    if (strcmp(file->name, KEY_DIGESTS_FILE) == 0) {
+        snprintf(path, sizeof path, "%s/" KEY_DIGESTS_FILE, j->data);
+        return access(path, F_OK) != 0 ? create(j, path, content, err) : 0; /* its own are older */
+    }
     int rc = place_of(j, file->name, path, err);
     rc = rc != 0 || path[0] == '\0' ? rc : create(j, path, content, err);
     if (rc == CHASSIS_ALREADY_EXISTS) {
-        fprintf(stderr, "%s, and is kept: make them equal before the start\n", err->text);
+        fprintf(stderr,
+                "%s, and is kept: make them equal before the start; if you replace a key, "
+                "remove " KEY_DIGESTS_FILE "\n",
+                err->text);
         chassis_error_clear(err);
         return 0;
     }

@@ -260,9 +260,11 @@ static void welcome_run(struct chassis_task *task)
 {
     struct welcome *w = chassis_container_of(task, struct welcome, task);
     struct chassis *c = chassis_call_data(w->call);
-    int rc = key_digests_check(c, &w->err); /* a damaged key must not spread */
+    char digests[PATH_MAX]; /* by them the new node notices a key that is damaged here */
+    snprintf(digests, sizeof digests, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
+    int rc = share(w, CLUSTER_SHARED_CONFIG, chassis_config_file(c->config).path);
     if (rc == 0) {
-        rc = share(w, CLUSTER_SHARED_CONFIG, chassis_config_file(c->config).path);
+        rc = share(w, KEY_DIGESTS_FILE, digests);
     }
     for (unsigned i = 0; rc == 0 && i < c->n_shared_files; i++) {
         char path[PATH_MAX] = "";

@@ -165,21 +165,6 @@ void key_digests_verify(struct chassis *c, key_digests_report *report, void *dat
     chassis_buf_fini(&payload);
 }
 
-static void keep_first_damage(const struct chassis_error *err, void *data)
-{
-    struct chassis_error *first = data;
-    if (first->code == 0 && err->code == CHASSIS_CORRUPT) {
-        *first = *err;
-    }
-}
-
-int key_digests_check(struct chassis *c, struct chassis_error *err)
-{
-    struct chassis_error first = {0};
-    key_digests_verify(c, keep_first_damage, &first);
-    return first.code != 0 ? chassis_error_set(err, first.code, "%s", first.text) : 0;
-}
-
 static enum chassis_check_state check_key_files(void *data, struct chassis_buf *ret_why)
 {
     struct chassis *c = data;

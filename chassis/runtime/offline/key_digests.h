@@ -23,7 +23,5 @@ bool key_digests_note(struct chassis *c, const char *const *names, size_t n);
  * with another code. */
 typedef void key_digests_report(const struct chassis_error *err, void *data);
 void key_digests_verify(struct chassis *c, key_digests_report *report, void *data);
-/* Fails with the first of these damages. */
-int key_digests_check(struct chassis *c, struct chassis_error *err);
 
 #endif

@@ -35,12 +35,22 @@ static void give_up_if_cut_off(struct chassis *c, const char *refused_by)
     }
 }
 
+static void note_repairable(struct chassis *c)
+{
+    struct chassis_consensus_status status;
+    if (c->settings.raft_join == SETTINGS_JOIN_AUTO) {
+        chassis_consensus_status(chassis_consensus(c), &status);
+        journal_expect_repair(status.n_members > 1);
+    }
+}
+
 /* The node stays ready: what it serves is verified when it is read. */
 static enum chassis_check_state check_integrity(void *data, struct chassis_buf *ret_why)
 {
     struct chassis *c = data;
     struct chassis_integrity found = chassis_consensus_integrity(chassis_consensus(c));
     struct chassis_error secret = {0};
+    note_repairable(c); /* the members change */
     give_up_if_cut_off(c, found.refused_by);
     if (found.refused_by[0] != '\0') {
         chassis_buf_printf(ret_why, "member '%s' refuses this node, because it has lost data",
@@ -112,9 +122,7 @@ void integrity_add_checks(struct chassis *c)
 {
     char path[PATH_MAX];
     report_loss(c);
-    if (c->settings.raft_join == SETTINGS_JOIN_AUTO) {
-        journal_expect_repair();
-    }
+    note_repairable(c);
     chassis_with_check(c, "integrity", check_integrity, c);
     c->repair.n_aside = find_aside(c, path);
     if (c->repair.n_aside != 0) {

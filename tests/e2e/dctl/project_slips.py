@@ -199,8 +199,8 @@ def a_service_whose_data_go_away_stays_down(running):
 
 
 def a_node_ends_if_its_data_are_replaced_by_a_copy(running):
-    for program, flags, code in (("blueprint", [], 2), ("catalyst", [], 2),
-                                 ("blueprint", ["--raft.join=auto"], 1)):
+    for program, flags in (("blueprint", []), ("catalyst", ["--service.logging.level=off"]),
+                           ("blueprint", ["--raft.join=auto"])):
         node = running.service(program, flags)
         shutil.copytree(node.data, f"{node.data}.copy", ignore=shutil.ignore_patterns("*.seg*", "store*"))
         node.server.process.send_signal(signal.SIGSTOP)  # it must not see the path empty
@@ -208,7 +208,14 @@ def a_node_ends_if_its_data_are_replaced_by_a_copy(running):
         os.rename(f"{node.data}.copy", node.data)
         node.server.process.send_signal(signal.SIGCONT)
         wait_for("its end", lambda node=node: not node.alive())
-        check(node.stop() == code and "moved, removed or replaced" in node.output(), f"{program} says why")
+        check(node.stop() == 2 and "moved, removed or replaced" in node.output(), f"{program} says why")
+
+
+def a_member_that_can_repair_itself_asks_for_a_restart(running):
+    node = running.cluster(3, ["--raft.join=auto"]).followers()[0]
+    os.rename(node.data, f"{node.data}.old")
+    wait_for("its end", lambda: not node.alive())
+    check(node.stop() == 1, "its exit code lets systemd restart it")
 
 
 def a_script_that_crashes_leaves_no_child(running):
@@ -291,6 +298,6 @@ def a_command_before_the_start_names_blueprint(running):
 main(a_restore_goes_where_dctl_run_reads, the_advice_of_a_restore_is_what_dctl_run_reads,
      a_restore_that_may_go_astray_says_so, a_killed_run_leaves_no_service,
      a_service_whose_data_go_away_stays_down, a_node_ends_if_its_data_are_replaced_by_a_copy,
-     a_script_that_crashes_leaves_no_child,
+     a_member_that_can_repair_itself_asks_for_a_restart, a_script_that_crashes_leaves_no_child,
      slips_with_a_backup_are_named, a_second_run_says_that_the_first_is_running,
      haproxy_ends_with_a_run_whose_data_were_removed, a_command_before_the_start_names_blueprint)

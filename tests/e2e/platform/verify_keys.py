@@ -106,7 +106,7 @@ def the_keys_are_sought_where_the_configuration_says(running):
     check("not checked" in verify(node, moved).out, "a FIFO does not hold it up")
 
 
-def a_changed_key_is_given_to_no_new_member(running):
+def a_new_member_knows_that_its_key_is_damaged(running):
     members = Members(running, "draco")
     first = members.begin()
     wait_for("the digests", Path(first.data, "key-digests").exists)
@@ -114,10 +114,10 @@ def a_changed_key_is_given_to_no_new_member(running):
     sound, invitation = file.read_bytes(), members.invite(second)
     file.write_bytes(change_digit(sound))
     done = members.join(second, invitation)
-    check(done.code != 0 and "0.secret' has changed" in done.err, done.err)
-    file.write_bytes(sound)
-    done = members.join(second, invitation)
-    check(done.code == 0, f"the sound one is {done.err}")
+    check(done.code == 0, f"the node joins {done.err}")
+    check("0.secret' has changed" in verify(second).out, "it has the digest of the sound key")
+    Path(second.data, "keys/0.secret").write_bytes(sound)
+    check("has changed" not in verify(second).out, "which it accepts")
 
 
 def a_disk_that_cannot_be_written_is_not_called_damaged(running):
@@ -131,5 +131,5 @@ def a_disk_that_cannot_be_written_is_not_called_damaged(running):
 
 
 main(each_key_file_is_read, a_changed_key_stays_damaged_until_that_is_accepted,
-     the_keys_are_sought_where_the_configuration_says, a_changed_key_is_given_to_no_new_member,
+     the_keys_are_sought_where_the_configuration_says, a_new_member_knows_that_its_key_is_damaged,
      a_disk_that_cannot_be_written_is_not_called_damaged)
