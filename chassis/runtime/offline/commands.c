@@ -89,11 +89,10 @@ static int verify(const struct offline_storage *storage, struct offline_job *job
     const char *directory = storage->directory(job);
     int listed = disk->ops->list(disk, directory, note_file, NULL);
     if (listed == 0 || listed == -ENOENT) { /* a failed restore leaves an empty directory */
-        bool is_named =
-            runtime_origin(job->c->config, OFFLINE_DATA_KEY, strlen(OFFLINE_DATA_KEY)) != NULL;
-        fprintf(stderr, "no data in '%s'%s\n",
-                directory == job->consensus ? job->data_directory : directory,
-                is_named ? "" : ": name the node's directory with --" OFFLINE_DATA_KEY);
+        fprintf(stderr,
+                "no data in '%s': they are lost, or --" OFFLINE_DATA_KEY
+                " must name another directory\n",
+                directory == job->consensus ? job->data_directory : directory);
         return 1;
     }
     if (access(job->consensus, W_OK) != 0 && errno != ENOENT) { /* its files open for writing */
