@@ -7,6 +7,7 @@
 #define CHASSIS_SQL_ADVERTISE_H
 
 #include <limits.h>
+#include <stdbool.h>
 #include <sys/stat.h>
 
 struct sql_database;
