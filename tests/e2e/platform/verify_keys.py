@@ -120,6 +120,17 @@ def a_new_member_knows_that_its_key_is_damaged(running):
     check("has changed" not in verify(second).out, "which it accepts")
 
 
+def stored_digests_are_read(running):
+    node = running.service("catalyst")
+    node.stop()
+    for file in Path(__file__).resolve().parents[2].glob("compat/b4674a9/key_digests/*"):
+        Path(shutil.copy(file, node.data)).chmod(0o600)
+    done = verify(node)
+    check(done.code == 0 and done.err == "", f"the stored secret is sound {done.err}")
+    secret = Path(node.data, "devices.secret")
+    expect_damage(node, secret, change_digit(secret.read_bytes()))
+
+
 def a_disk_that_cannot_be_written_is_not_called_damaged(running):
     skip_without_root()
     node = running.service("blueprint")
@@ -132,4 +143,4 @@ def a_disk_that_cannot_be_written_is_not_called_damaged(running):
 
 main(each_key_file_is_read, a_changed_key_stays_damaged_until_that_is_accepted,
      the_keys_are_sought_where_the_configuration_says, a_new_member_knows_that_its_key_is_damaged,
-     a_disk_that_cannot_be_written_is_not_called_damaged)
+     stored_digests_are_read, a_disk_that_cannot_be_written_is_not_called_damaged)
