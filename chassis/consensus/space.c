@@ -200,8 +200,8 @@ static void check_disk(struct chassis_consensus *n)
     const char *directory = n->o.records != NULL ? n->o.records->journal.directory : n->directory;
     uint64_t free_bytes;
     n->space.log_bytes = 0;
-    journal_end_if_moved(n->disk, n->lock, n->directory,
-                         n->log); /* an idle journal does not look */
+    /* An idle journal does not look. */
+    journal_end_if_moved(n->disk, n->lock, n->directory, n->log);
     if (n->disk->ops->space(n->disk, directory, &free_bytes) != 0) {
         free_bytes = UINT64_MAX;
     }

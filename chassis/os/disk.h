@@ -59,6 +59,10 @@ struct chassis_disk {
 /* The machine's own disk. */
 struct chassis_disk *chassis_disk_posix(void);
 
+/* Whether the path certainly no longer leads to the file `held`. An error that may pass, or a lack of
+ * rights, proves nothing. May block. */
+struct stat;
+bool chassis_disk_has_moved(const char *path, const struct stat *held);
 /* The directory that a path is in, "." if it names none. */
 void chassis_disk_parent(const char *path, char out[4096]);
 /* Read a whole file of at most `max` bytes. */

@@ -304,14 +304,20 @@ static int posix_lock(struct chassis_disk *disk, const char *path, struct chassi
     return 0;
 }
 
-/* The lock holds the directory open, so a new one cannot get its inode. */
-static bool posix_has_moved(struct chassis_file *lock, const char *path)
+bool chassis_disk_has_moved(const char *path, const struct stat *held)
 {
-    struct stat held, now;
+    struct stat now;
     if (stat(path, &now) != 0) {
         return errno == ENOENT || errno == ENOTDIR;
     }
-    return fstat(lock->fd, &held) == 0 && (held.st_dev != now.st_dev || held.st_ino != now.st_ino);
+    return held->st_dev != now.st_dev || held->st_ino != now.st_ino;
+}
+
+/* The lock holds the directory open, so a new one cannot get its inode. */
+static bool posix_has_moved(struct chassis_file *lock, const char *path)
+{
+    struct stat held;
+    return fstat(lock->fd, &held) == 0 && chassis_disk_has_moved(path, &held);
 }
 
 static const struct chassis_disk_ops posix_ops = {

@@ -6,6 +6,7 @@
 
 #include "base/unix_address.h"
 #include "net/unix_socket.h"
+#include "os/disk.h"
 #include "runtime/internal.h"
 #include "runtime/paths.h"
 
@@ -70,15 +71,9 @@ int socket_file_check(const struct chassis *c, struct chassis_buf *problems)
     return problems->len == before ? 0 : CHASSIS_CONFIG;
 }
 
-/* Other errors prove nothing: a daemon may have given up its rights. */
 static void look_at_file(struct path_probe *probe)
 {
-    struct stat now;
-    if (stat(own.path, &now) == 0) {
-        own.is_lost = now.st_dev != own.st.st_dev || now.st_ino != own.st.st_ino;
-    } else {
-        own.is_lost = errno == ENOENT || errno == ENOTDIR;
-    }
+    own.is_lost = chassis_disk_has_moved(own.path, &own.st);
 }
 
 static enum chassis_check_state check_file(void *data, struct chassis_buf *ret_why)

@@ -1,6 +1,5 @@
 /* What operators see of a database: log, metrics and /readyz. */
-#include <errno.h>
-
+#include "os/disk.h"
 #include "rpc/child.h"
 #include "sql/advertise.h"
 #include "sql/internal.h"
@@ -32,24 +31,17 @@ void sql_health_init(struct sql_database *db)
     };
 }
 
-/* Other errors prove nothing. */
 static void look_at_file(struct path_probe *probe)
 {
     struct sql_file *file = chassis_container_of(probe, struct sql_file, probe);
-    struct stat now;
-    file->has_moved = stat(file->path, &now) == 0
-                          ? now.st_dev != file->device || now.st_ino != file->inode
-                          : errno == ENOENT || errno == ENOTDIR;
+    file->has_moved = chassis_disk_has_moved(file->path, &file->st);
 }
 
 void sql_health_note_file(struct sql_database *db)
 {
     char path[PATH_MAX];
-    struct stat st;
-    if (!db->engine->remote && !db->in_memory && sql_find_file(db->url, path, &st)) {
+    if (!db->engine->remote && !db->in_memory && sql_find_file(db->url, path, &db->file.st)) {
         db->file.path = path_pin(db->c, chassis_arena_strdup(&db->c->route_memory, path));
-        db->file.device = st.st_dev;
-        db->file.inode = st.st_ino;
         db->file.probe.look = look_at_file;
     }
 }

@@ -2,6 +2,8 @@
 #ifndef CHASSIS_SQL_INTERNAL_H
 #define CHASSIS_SQL_INTERNAL_H
 
+#include <sys/stat.h>
+
 #include <stdatomic.h>
 
 #include <chassis/sql.h>
@@ -90,8 +92,7 @@ enum sql_fault {
 /* The file of SQLite as it was opened. */
 struct sql_file {
     const char *path; /* NULL = none */
-    dev_t device;
-    ino_t inode;
+    struct stat st;
     struct path_probe probe;
     atomic_bool has_moved;
 };
