@@ -5,6 +5,7 @@
  *     .stalls   writes to standard error hang
  *     .full     they fail for lack of space
  *     .later    time(2) is 100 days ahead
+ *     .spawned  the process is killed as soon as libuv has started a child
  *
  * No name server is asked for these names:
  *
@@ -17,6 +18,7 @@
 #include <fcntl.h>
 #include <netdb.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -68,6 +70,18 @@ EXPORTED ssize_t write(int fd, const void *data, size_t len)
         return -1;
     }
     return syscall(SYS_write, fd, data, len);
+}
+
+int uv_spawn(void *loop, void *process, const void *options);
+EXPORTED int uv_spawn(void *loop, void *process, const void *options)
+{
+    int (*next)(void *, void *, const void *);
+    *(void **)&next = dlsym(RTLD_NEXT, "uv_spawn");
+    int rc = next(loop, process, options);
+    if (file(".spawned", O_RDONLY)) {
+        raise(SIGKILL);
+    }
+    return rc;
 }
 
 EXPORTED time_t time(time_t *ret)

@@ -156,7 +156,7 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
     struct builder *b = data;
     struct supervisor *s = b->voice.s;
     const char *name = job_at(b, b->at).name;
-    orphans_note(&s->orphans, child, false);
+    orphans_forget(&s->orphans, child);
     b->child = NULL;
     if (s->draining) {
         chassis_cancel(s->executor, &b->timer);
@@ -189,7 +189,6 @@ static void run_job(struct builder *b, struct job job)
         .argv = (const char *const[]){"/bin/sh", "-ec", job.build->command, NULL},
         .environment = supervisor_environment(s, &arena, job.environment),
         .directory = job.directory,
-        .own_group = true,
         .line = on_line,
         .exited = on_exited,
         .data = b,
@@ -197,15 +196,13 @@ static void run_job(struct builder *b, struct job job)
     voice_say(&b->voice, "building %s", job.name);
     b->state = BUILDER_BUSY;
     b->started_ns = chassis_now_ns(s->executor);
-    int rc = chassis_child_spawn(s->loop, &options, &b->child, &err);
+    int rc = orphans_spawn(s, options, &b->child, &err);
     chassis_arena_fini(&arena);
     if (rc != 0) {
         b->child = NULL;
         voice_say(&b->voice, "the build cannot be started: %s", chassis_error_text(&err));
         end_round(b, BUILDER_BROKEN);
-        return;
     }
-    orphans_note(&s->orphans, b->child, true);
 }
 
 /* Starts the next build that is due, or ends the round. */

@@ -202,7 +202,7 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
     struct instance *in = data;
     char path[PATH_MAX];
     if (in->state != INSTANCE_STOPPING && exit_code == 0 && signal == 0) {
-        orphans_note(&in->s->orphans, child, false); /* what it has left running is meant */
+        orphans_forget(&in->s->orphans, child); /* what it has left running is meant */
     } else if (in->state != INSTANCE_STOPPING) {
         (void)kill(-chassis_child_pid(child), SIGTERM); /* the children of a script */
     }
@@ -297,7 +297,6 @@ void instance_start(struct instance *in)
         .argv = words_of(in, &arena),
         .environment = environment_of(in, &arena),
         .directory = in->service->directory,
-        .own_group = true,
         .line = on_line,
         .exited = on_exited,
         .data = in,
@@ -312,7 +311,7 @@ void instance_start(struct instance *in)
         in->started.health_address = in->probe_address;
         in->started.health_path = "/readyz";
     }
-    int rc = chassis_child_spawn(in->s->loop, &options, &in->child, &err);
+    int rc = orphans_spawn(in->s, options, &in->child, &err);
     chassis_arena_fini(&arena);
     if (rc != 0) {
         in->child = NULL;
@@ -327,7 +326,6 @@ void instance_start(struct instance *in)
         pause_or_end(in, true);
         return;
     }
-    orphans_note(&in->s->orphans, in->child, true);
     voice_say(&in->voice, "started as process %d", (int)chassis_child_pid(in->child));
     if (!in->service->once) {
         arm(in, on_probe_time, 1);

@@ -2,27 +2,40 @@
  *
  * A forked process reads from a pipe which process groups start and end. When the pipe closes, it stops
  * those that are left. PR_SET_PDEATHSIG would not do, because it reaches no child of a script.
+ * A group's id is known only after its start. So each start is announced with a mark, by which the
+ * child can be found in /proc if dctl is killed in between.
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "os/os.h"
 #include "supervisor_internal.h"
 
-enum { PAUSE_MS = 50, FORGET_MS = 1000, END_MS = 100 };
+enum { PAUSE_MS = 50, FORGET_MS = 1000, END_MS = 100, MARK_SIZE = 64 };
 /* All instances, those that a changed project has removed, and a build. */
 enum { GROUPS_MAX = 2 * DCTL_SERVICES_MAX * DCTL_INSTANCES_MAX + 1 };
 
 struct groups {
     pid_t ids[GROUPS_MAX];
     size_t n;
+    char mark[MARK_SIZE]; /* of the start that is under way; "" = none */
+};
+
+/* It is shorter than PIPE_BUF, so it comes whole. */
+struct message {
+    enum { MESSAGE_START, MESSAGE_GROUP, MESSAGE_FORGET, MESSAGE_END } kind;
+    pid_t group;          /* of GROUP, where 0 is a failed start, and of FORGET */
+    char mark[MARK_SIZE]; /* of START: a variable that only this child has */
 };
 
 /* Forgets the groups that are gone, because their ids may be used again. */
@@ -35,34 +48,75 @@ static void signal_groups(struct groups *g, int signal)
     }
 }
 
-static void note_group(struct groups *g, pid_t id)
+static void add_group(struct groups *g, pid_t id)
 {
     if (id > 0 && g->n < GROUPS_MAX) {
         g->ids[g->n++] = id;
     }
-    for (size_t i = 0; id < 0 && i < g->n; i++) {
-        if (g->ids[i] == -id) {
+}
+
+static void take_message(struct groups *g, const struct message *m)
+{
+    if (m->kind == MESSAGE_GROUP) {
+        add_group(g, m->group);
+    }
+    for (size_t i = 0; m->kind == MESSAGE_FORGET && i < g->n; i++) {
+        if (g->ids[i] == m->group) {
             g->ids[i] = g->ids[--g->n];
         }
     }
+    memcpy(g->mark, m->mark, sizeof g->mark);
 }
 
-/* A message is the id of a group to stop at the end, its negative for one to forget, or 0 for an orderly
- * end of dctl. Returns whether that has come. */
+/* Returns whether dctl has ended in order. */
 static bool follow_groups(int from, struct groups *g)
 {
-    pid_t id = -1;
-    while (id != 0) {
-        if (poll(&(struct pollfd){.fd = from, .events = POLLIN}, 1, FORGET_MS) <= 0) {
-            signal_groups(g, 0);
-        } else if (read(from, &id, sizeof id) == sizeof id) {
-            note_group(g, id);
-            signal_groups(g, 0);
-        } else {
-            return false;
+    struct message m = {0};
+    while (m.kind != MESSAGE_END) {
+        if (poll(&(struct pollfd){.fd = from, .events = POLLIN}, 1, FORGET_MS) > 0) {
+            if (read(from, &m, sizeof m) != sizeof m) {
+                return false;
+            }
+            take_message(g, &m);
         }
+        signal_groups(g, 0);
     }
     return true;
+}
+
+static bool has_variable(const char *environment, const char *variable)
+{
+    FILE *file = fopen(environment, "re");
+    char *one = NULL;
+    size_t size = 0;
+    bool found = false;
+    while (file != NULL && !found && getdelim(&one, &size, '\0', file) > 0) {
+        found = strcmp(one, variable) == 0;
+    }
+    free(one);
+    if (file != NULL) {
+        fclose(file);
+    }
+    return found;
+}
+
+/* Adds the group of the child that has the mark. The child has kept the pipe open until its exec, but
+ * /proc shows no variables while an exec is under way, so this looks several times. */
+static void add_marked_group(struct groups *g)
+{
+    for (unsigned ms = 0; g->mark[0] != '\0' && ms < FORGET_MS; ms += PAUSE_MS) {
+        glob_t files = {0};
+        (void)glob("/proc/[0-9]*/environ", GLOB_NOSORT, NULL, &files);
+        for (size_t i = 0; g->mark[0] != '\0' && i < files.gl_pathc; i++) {
+            pid_t group = getpgid((pid_t)strtol(files.gl_pathv[i] + strlen("/proc/"), NULL, 10));
+            if (group > 0 && has_variable(files.gl_pathv[i], g->mark)) {
+                add_group(g, group);
+                g->mark[0] = '\0';
+            }
+        }
+        globfree(&files);
+        usleep(PAUSE_MS * 1000);
+    }
 }
 
 /* Also overwrites the command line, which `pkill -f` reads. */
@@ -92,6 +146,7 @@ static _Noreturn void reap_orphans(int from, const char *ready_file)
     closefrom(STDIN_FILENO + 1);
     if (!follow_groups(STDIN_FILENO, &g)) {
         (void)unlink(file);
+        add_marked_group(&g);
         signal_groups(&g, SIGTERM);
     }
     for (unsigned ms = 0; g.n != 0 && ms < DCTL_GRACE_MS; ms += PAUSE_MS) {
@@ -120,15 +175,40 @@ int orphans_start(struct orphans *o, const char *ready_file, struct chassis_erro
     return rc;
 }
 
-void orphans_note(struct orphans *o, const struct chassis_child *child, bool runs)
+/* It fails only if somebody has killed the reader. */
+static void send_message(const struct orphans *o, const struct message *m)
 {
-    pid_t id = runs ? chassis_child_pid(child) : -chassis_child_pid(child);
-    (void)!write(o->pipe, &id, sizeof id); /* it fails only if somebody has killed the reader */
+    (void)!write(o->pipe, m, sizeof *m);
+}
+
+int orphans_spawn(struct supervisor *s, struct chassis_child_options options,
+                  struct chassis_child **ret_child, struct chassis_error *err)
+{
+    struct message start = {.kind = MESSAGE_START};
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    snprintf(start.mark, sizeof start.mark, "DCTL_RUN_MARK=%d.%llu", (int)getpid(),
+             (unsigned long long)chassis_os_monotonic_ns());
+    options.environment = dctl_environment_merge(&arena, options.environment,
+                                                 (const char *const[]){start.mark, NULL});
+    options.own_group = true;
+    send_message(&s->orphans, &start);
+    int rc = chassis_child_spawn(s->loop, &options, ret_child, err);
+    send_message(&s->orphans,
+                 &(struct message){.kind = MESSAGE_GROUP,
+                                   .group = rc == 0 ? chassis_child_pid(*ret_child) : 0});
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
+void orphans_forget(struct orphans *o, const struct chassis_child *child)
+{
+    send_message(o, &(struct message){.kind = MESSAGE_FORGET, .group = chassis_child_pid(child)});
 }
 
 void orphans_stop(struct orphans *o)
 {
-    (void)!write(o->pipe, &(pid_t){0}, sizeof(pid_t));
+    send_message(o, &(struct message){.kind = MESSAGE_END});
     close(o->pipe);
     for (unsigned ms = 0; ms < END_MS && waitpid(o->pid, NULL, WNOHANG) == 0; ms++) {
         usleep(1000); /* it ends at once, unless something is left */

@@ -138,7 +138,11 @@ void builder_stop(struct builder *b); /* a build under way still has to end */
 /* orphans.c */
 /* Call it with the stop signals blocked. `ready_file` may be NULL. */
 int orphans_start(struct orphans *o, const char *ready_file, struct chassis_error *err);
-void orphans_note(struct orphans *o, const struct chassis_child *child, bool runs);
+/* As chassis_child_spawn, in a process group that does not outlive dctl. `environment` is not NULL. */
+int orphans_spawn(struct supervisor *s, struct chassis_child_options options,
+                  struct chassis_child **ret_child, struct chassis_error *err);
+/* What the child has left running may stay. */
+void orphans_forget(struct orphans *o, const struct chassis_child *child);
 /* When no child is left. What their groups still have is killed after the grace time. */
 void orphans_stop(struct orphans *o);
 
