@@ -18,6 +18,9 @@
 #include "runtime/repair/files.h"
 
 #define CONFIG_COPY "cluster-config.yaml"
+#define DAMAGED_TEXT                                                                               \
+    "a key file is not copied, because it has changed on the member that answered: take it from "  \
+    "another member or a backup"
 enum { ASK_MS = 10000, ANSWER_BYTES_MAX = 16 << 20, SECRET_LEN = 32 };
 
 struct joining {
@@ -297,6 +300,9 @@ static int take_answer(struct joining *j, uint64_t id, struct chassis_error *err
                              &j->table)) {
         return chassis_error_set(err, CHASSIS_MALFORMED, "the answer to Enter is malformed");
     }
+    for (size_t i = 0; i < answer->n_damaged_files; i++) {
+        chassis_log_warn(j->c->log, DAMAGED_TEXT, chassis_f_str("file", answer->damaged_files[i]));
+    }
     int rc = write_secret(j, err);
     for (size_t i = 0; rc == 0 && i < answer->n_files; i++) {
         const char *name = answer->files[i]->name;
@@ -325,8 +331,11 @@ int cluster_join_take(struct chassis *c, uint64_t id, CL(EnterResponse) * answer
     return rc;
 }
 
-static void name_secret_stores(const struct joining *j)
+static void name_files_left_out(const struct joining *j)
 {
+    for (size_t i = 0; i < j->answer->n_damaged_files; i++) {
+        fprintf(stderr, "%s: " DAMAGED_TEXT "\n", j->answer->damaged_files[i]);
+    }
     for (size_t i = 0; i < j->answer->n_secret_stores; i++) {
         fprintf(stderr, "the secret store '%s' is not copied: provide it on this machine\n",
                 j->answer->secret_stores[i]);
@@ -359,7 +368,7 @@ static int join(struct joining *j, const char *path, struct chassis_error *err)
         if (rc != 0) {
             return rc;
         }
-        name_secret_stores(j);
+        name_files_left_out(j);
         advise_guard(j);
     }
     printf("joined%s: member %llu '%s' of cluster %s; start it as usual\n", done ? " already" : "",

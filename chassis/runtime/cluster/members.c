@@ -186,7 +186,8 @@ struct welcome {
     struct chassis_buf table;
     char cluster_id[33];
     CL(SharedFile) files[SHARED_FILES_MAX], *list[SHARED_FILES_MAX];
-    size_t n_files;
+    char *damaged[SHARED_FILES_MAX]; /* the names of the files that are left out */
+    size_t n_files, n_damaged;
     const char *name, *directory; /* of the shared directory that is being read */
     struct chassis_error err;
 };
@@ -194,9 +195,14 @@ struct welcome {
 static int share_file(struct welcome *w, const char *name, const char *path)
 {
     struct chassis_buf content = {0};
-    if (w->n_files == SHARED_FILES_MAX) {
+    if (w->n_files + w->n_damaged == SHARED_FILES_MAX) {
         return chassis_error_set(&w->err, CHASSIS_FAILED_PRECONDITION,
                                  "the nodes share more than %d files", SHARED_FILES_MAX);
+    }
+    if (key_digests_is_damaged(chassis_call_data(w->call), name)) {
+        w->damaged[w->n_damaged++] =
+            chassis_base_strdup(name); /* a copy could outvote the sound key */
+        return 0;
     }
     int rc =
         chassis_disk_read_file(chassis_disk_posix(), path, SHARED_BYTES_MAX, &content, &w->err);
@@ -247,6 +253,8 @@ static void reply_welcome(struct chassis *c, struct welcome *w)
     res.member_table = (ProtobufCBinaryData){w->table.len, w->table.data};
     res.files = w->list;
     res.n_files = w->n_files;
+    res.damaged_files = w->damaged;
+    res.n_damaged_files = w->n_damaged;
     res.secret_stores = chassis_arena_alloc(arena, (stores->n + 1) * sizeof(char *));
     for (; res.n_secret_stores < stores->n; res.n_secret_stores++) {
         res.secret_stores[res.n_secret_stores] =
@@ -260,7 +268,7 @@ static void welcome_run(struct chassis_task *task)
 {
     struct welcome *w = chassis_container_of(task, struct welcome, task);
     struct chassis *c = chassis_call_data(w->call);
-    char digests[PATH_MAX]; /* by them the new node notices a key that is damaged here */
+    char digests[PATH_MAX]; /* by them the new node knows a sound key */
     snprintf(digests, sizeof digests, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
     int rc = share(w, CLUSTER_SHARED_CONFIG, chassis_config_file(c->config).path);
     if (rc == 0) {
@@ -280,6 +288,9 @@ static void welcome_run(struct chassis_task *task)
         explicit_bzero(w->files[i].content.data, w->files[i].content.len);
         free(w->files[i].content.data);
         free(w->files[i].name);
+    }
+    for (size_t i = 0; i < w->n_damaged; i++) {
+        free(w->damaged[i]);
     }
     chassis_buf_fini(&w->table);
     free(w);

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "auth/digest.h"
 #include "consensus/small_file.h"
@@ -24,6 +25,21 @@ static bool read_noted(struct chassis_reader *r, struct key *ret_key)
     ret_key->inside = chassis_read_byte(r) != 0;
     small_read_array(r, ret_key->digest, sizeof ret_key->digest);
     return !r->bad;
+}
+
+static void write_noted(struct chassis_buf *out, const struct key *key)
+{
+    chassis_buf_append_block(out, chassis_view_str(key->name));
+    chassis_buf_append_byte(out, key->inside);
+    chassis_buf_append(out, key->digest, sizeof key->digest);
+}
+
+/* CHASSIS_NOT_FOUND if no key has been noted. */
+static int read_digests(const struct chassis *c, char ret_path[PATH_MAX],
+                        struct chassis_buf *ret_payload, struct chassis_error *err)
+{
+    snprintf(ret_path, PATH_MAX, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
+    return small_file_read(chassis_disk_posix(), ret_path, magic, FORMAT, ret_payload, err);
 }
 
 static bool find_noted(const struct chassis_buf *payload, const char *name, struct key *ret_key)
@@ -85,12 +101,48 @@ static bool append_key(struct chassis *c, const char *name, const struct chassis
                          "copy back, or remove the digests if that was meant",
                          chassis_f_str("file", file), chassis_f_str("digests", path));
     }
+    if (is_noted) {
+        memcpy(now.digest, noted.digest, sizeof now.digest);
+    }
     if (is_read || is_noted) {
-        chassis_buf_append_block(out, chassis_view_str(name));
-        chassis_buf_append_byte(out, now.inside);
-        chassis_buf_append(out, is_noted ? noted.digest : now.digest, sizeof now.digest);
+        write_noted(out, &now);
     }
     return has_changed;
+}
+
+/* Orders names without their endings, so that the files of one key are equal. */
+static int compare_keys(const char *a, const char *b)
+{
+    size_t len_a = strcspn(a, "."), len_b = strcspn(b, ".");
+    int order = memcmp(a, b, MIN(len_a, len_b));
+    return order != 0 ? order : (len_a > len_b) - (len_a < len_b);
+}
+
+/* Keeps the keys of `old` that are gone although none with a later name has come, because a rotation
+ * removes only earlier ones. Returns whether there are any. */
+static bool append_lost_keys(struct chassis *c, const struct chassis_buf *old, const char *newest,
+                             const char *path, struct chassis_buf *out)
+{
+    struct key key, kept;
+    bool any = false;
+    for (struct chassis_reader r = chassis_reader(chassis_buf_view(old)); read_noted(&r, &key);) {
+        if (find_noted(out, key.name, &kept)) {
+            continue;
+        }
+        if (compare_keys(key.name, newest) < 0) {
+            chassis_log_warn(chassis_logger(c), "a key is gone, so what it signed is refused",
+                             chassis_f_str("file", key.name));
+            continue;
+        }
+        chassis_log_warn(
+            chassis_logger(c),
+            "the newest key is gone, so what it signed is refused: put a copy back, or "
+            "remove the digests if that was meant",
+            chassis_f_str("file", key.name), chassis_f_str("digests", path));
+        write_noted(out, &key);
+        any = true;
+    }
+    return any;
 }
 
 bool key_digests_note(struct chassis *c, const char *const *names, size_t n)
@@ -98,22 +150,17 @@ bool key_digests_note(struct chassis *c, const char *const *names, size_t n)
     struct chassis_disk *disk = chassis_disk_posix();
     struct chassis_buf old = {0}, now = {0};
     struct chassis_error err = {0};
-    struct key key, kept;
     char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
-    (void)small_file_read(disk, path, magic, FORMAT, &old, NULL); /* a damaged one is replaced */
+    (void)read_digests(c, path, &old, NULL); /* a damaged file is replaced */
     bool has_changed = false;
+    const char *newest = "";
     for (size_t i = 0; i < n; i++) {
         has_changed |= append_key(c, names[i], &old, path, &now);
+        newest = compare_keys(names[i], newest) > 0 ? names[i] : newest;
     }
+    has_changed |= append_lost_keys(c, &old, newest, path, &now);
     c->has_changed_key = has_changed;
     (void)disk->ops->mkdir(disk, c->settings.data_directory); /* the write reports a failure */
-    for (struct chassis_reader r = chassis_reader(chassis_buf_view(&old)); read_noted(&r, &key);) {
-        if (!find_noted(&now, key.name, &kept)) {
-            chassis_log_warn(chassis_logger(c), "a key is gone, so what it signed is refused",
-                             chassis_f_str("file", key.name));
-        }
-    }
     bool saved = chassis_view_eq(chassis_buf_view(&old), chassis_buf_view(&now)) ||
                  small_file_write(disk, path, magic, FORMAT, chassis_buf_view(&now), &err) == 0;
     if (!saved) {
@@ -149,8 +196,7 @@ void key_digests_verify(struct chassis *c, key_digests_report *report, void *dat
     struct chassis_error err = {0};
     struct key noted;
     char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
-    int rc = small_file_read(chassis_disk_posix(), path, magic, FORMAT, &payload, &err);
+    int rc = read_digests(c, path, &payload, &err);
     if (rc != 0 && rc != CHASSIS_NOT_FOUND) {
         err.code = CHASSIS_UNAVAILABLE; /* no damage: the next start replaces it */
         report(&err, data);
@@ -165,16 +211,33 @@ void key_digests_verify(struct chassis *c, key_digests_report *report, void *dat
     chassis_buf_fini(&payload);
 }
 
+bool key_digests_is_damaged(struct chassis *c, const char *name)
+{
+    struct chassis_buf payload = {0};
+    struct key noted;
+    char path[PATH_MAX];
+    bool is_damaged = false;
+    (void)read_digests(c, path, &payload, NULL); /* without them, nothing is known */
+    for (struct chassis_reader r = chassis_reader(chassis_buf_view(&payload));
+         !is_damaged && read_noted(&r, &noted);) {
+        is_damaged = compare_keys(noted.name, name) == 0 &&
+                     verify_key(c, &noted, path, NULL) == CHASSIS_CORRUPT;
+    }
+    chassis_buf_fini(&payload);
+    return is_damaged;
+}
+
 static enum chassis_check_state check_key_files(void *data, struct chassis_buf *ret_why)
 {
     struct chassis *c = data;
     if (!c->has_changed_key) {
         return CHASSIS_CHECK_OK;
     }
-    chassis_buf_printf(ret_why,
-                       "a key file has changed, and the log names it: put a copy back, or remove "
-                       "'%s/" KEY_DIGESTS_FILE "' if that was meant; then restart the node",
-                       c->settings.data_directory);
+    chassis_buf_printf(
+        ret_why,
+        "a key file has changed or is gone, and the log names it: put a copy back, or remove "
+        "'%s/" KEY_DIGESTS_FILE "' if that was meant; then restart the node",
+        c->settings.data_directory);
     return CHASSIS_CHECK_DEGRADED;
 }
 

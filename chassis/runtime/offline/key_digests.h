@@ -14,7 +14,7 @@
 
 #define KEY_DIGESTS_FILE "key-digests"
 
-/* Adds the check `key_files`, which is degraded while a key that was noted has changed. */
+/* Adds the check `key_files`, which is degraded while a noted key has changed or the newest is gone. */
 void key_digests_add_check(struct chassis *c);
 /* Notes all keys that the service uses now, and logs each one that has changed or is gone. False if they
  * were not saved, which is logged; the service works without. */
@@ -23,5 +23,7 @@ bool key_digests_note(struct chassis *c, const char *const *names, size_t n);
  * with another code. */
 typedef void key_digests_report(const struct chassis_error *err, void *data);
 void key_digests_verify(struct chassis *c, key_digests_report *report, void *data);
+/* Whether that file, or another one of the same key, has changed or vanished since it was noted. */
+bool key_digests_is_damaged(struct chassis *c, const char *name);
 
 #endif

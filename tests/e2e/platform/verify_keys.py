@@ -27,6 +27,10 @@ def expect_damage(node, file, content):
     file.write_bytes(sound)
 
 
+def has_key_problem(node):
+    return "key_files" in json.loads(processes.http(node.url("/readyz"))[2]).get("problems", {})
+
+
 def change_digit(text):
     at = text.index(b"1", len(text) // 2) if len(text) > 1000 else 40  # in a PEM, far from the public key
     return text[:at] + (b"2" if text[at:at + 1] != b"2" else b"3") + text[at + 1:]
@@ -70,8 +74,7 @@ def a_changed_key_stays_damaged_until_that_is_accepted(running):
         file.write_bytes(change_digit(sound))
         node.start()
         wait_for("the warning", lambda node=node: "a key file has changed" in node.output())
-        wait_for("the check", lambda node=node: "key_files" in
-                 json.loads(processes.http(node.url("/readyz"))[2]).get("problems", {}))
+        wait_for("the check", lambda node=node: has_key_problem(node))
         node.stop()
         check(verify(node).code == 1, f"a start does not make {name} sound")
         file.write_bytes(sound)
@@ -106,7 +109,7 @@ def the_keys_are_sought_where_the_configuration_says(running):
     check("not checked" in verify(node, moved).out, "a FIFO does not hold it up")
 
 
-def a_new_member_knows_that_its_key_is_damaged(running):
+def a_new_member_gets_no_damaged_key(running):
     members = Members(running, "draco")
     first = members.begin()
     wait_for("the digests", Path(first.data, "key-digests").exists)
@@ -114,10 +117,36 @@ def a_new_member_knows_that_its_key_is_damaged(running):
     sound, invitation = file.read_bytes(), members.invite(second)
     file.write_bytes(change_digit(sound))
     done = members.join(second, invitation)
-    check(done.code == 0, f"the node joins {done.err}")
+    check(done.code == 0 and "keys/0.secret: a key file is not copied" in done.err, done.err)
+    check(not list(Path(second.data).glob("keys/*")), "nor is the other half of the key")
+    shutil.copytree(file.parent, Path(second.data, "keys"), dirs_exist_ok=True)
     check("0.secret' has changed" in verify(second).out, "it has the digest of the sound key")
     Path(second.data, "keys/0.secret").write_bytes(sound)
     check("has changed" not in verify(second).out, "which it accepts")
+
+
+def the_loss_of_the_newest_key_is_no_rotation(running):
+    node = running.service("draco")
+    keys = Path(node.data, "keys")
+
+    def add_key(name):
+        for ending in "pem", "secret":
+            Path(shutil.copy(keys / f"0.{ending}", keys / ".new")).rename(keys / f"{name}.{ending}")
+        wait_for(name, lambda: f"keys/{name}.secret".encode() in Path(node.data, "key-digests").read_bytes())
+    wait_for("the digests", Path(node.data, "key-digests").exists)
+    add_key("a")
+    add_key("a-1")
+    node.stop()
+    (keys / "a-1.secret").unlink()
+    for _ in range(2):
+        node.start()
+        wait_for("the check", lambda: has_key_problem(node))
+        node.stop()
+        check("a-1.secret' has vanished" in verify(node).out, "a start does not forget it")
+    node.start()
+    wait_for("the check", lambda: has_key_problem(node))
+    add_key("b")
+    wait_for("the end of the problem by a rotation", lambda: not has_key_problem(node))
 
 
 def stored_digests_are_read(running):
@@ -142,5 +171,6 @@ def a_disk_that_cannot_be_written_is_not_called_damaged(running):
 
 
 main(each_key_file_is_read, a_changed_key_stays_damaged_until_that_is_accepted,
-     the_keys_are_sought_where_the_configuration_says, a_new_member_knows_that_its_key_is_damaged,
-     stored_digests_are_read, a_disk_that_cannot_be_written_is_not_called_damaged)
+     the_keys_are_sought_where_the_configuration_says, a_new_member_gets_no_damaged_key,
+     the_loss_of_the_newest_key_is_no_rotation, stored_digests_are_read,
+     a_disk_that_cannot_be_written_is_not_called_damaged)
