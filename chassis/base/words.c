@@ -30,3 +30,11 @@ const char *words_skip_space(const char *p)
     }
     return p;
 }
+
+bool words_run_program(const char *const *words, const char *program)
+{
+    const char *first = words[0] != NULL ? words[0] : "", *slash = strrchr(first, '/');
+    const char *file = slash != NULL ? slash + 1 : first;
+    return strcmp(file, program) == 0 || (strncmp(file, "draft-", strlen("draft-")) == 0 &&
+                                          strcmp(file + strlen("draft-"), program) == 0);
+}

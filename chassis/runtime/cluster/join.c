@@ -69,6 +69,7 @@ static bool is_no_data(const struct joining *j, const char *name)
            strcmp(name, "lost+found") == 0 || strcmp(name, "revocations") == 0 ||
            strcmp(name, ENDS_FOLDER) == 0 || strncmp(name, "aside-", 6) == 0 ||
            strcmp(name, CLUSTER_JOINING_MARK ".new") == 0 || strcmp(name, REPAIR_STATE_FILE) == 0 ||
+           strcmp(name, CLUSTER_RESTORING_MARK) == 0 ||
            (secret != NULL && strcmp(secret, path) == 0);
 }
 

@@ -60,6 +60,24 @@ static bool may_be_member(const struct chassis *c)
            !is_given(c, "raft.new_cluster");
 }
 
+/* Refuses to begin without data after a restore that has failed. A node that waits for its cluster may
+ * have got them from there. */
+static int check_restore_has_ended(const struct chassis *c, bool decided, struct chassis_error *err)
+{
+    char mark[PATH_MAX];
+    bool waits = decided && !(c->settings.raft_new_cluster && is_alone(c));
+    path_of(c, CLUSTER_RESTORING_MARK, mark);
+    if (waits || has_file(c, "consensus/identity")) {
+        (void)unlink(mark);
+    } else if (has_file(c, CLUSTER_RESTORING_MARK)) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "--restore did not finish in '%s': run it again, or remove '%s' "
+                                 "to start without the backup",
+                                 c->settings.data_directory, mark);
+    }
+    return 0;
+}
+
 int lost_member_check_data(struct chassis *c, struct chassis_error *err)
 {
     struct chassis_disk *disk = chassis_disk_posix();
@@ -73,6 +91,7 @@ int lost_member_check_data(struct chassis *c, struct chassis_error *err)
                                  data);
     }
     bool decided = c->machine != NULL && c->settings.raft_join == SETTINGS_JOIN_AUTO;
+    CHASSIS_TRY(check_restore_has_ended(c, decided, err));
     if (has_data(c) || (decided && !has_file(c, NEW_MARK))) {
         return 0;
     }

@@ -82,13 +82,19 @@ static int note_file(const char *name, void *data)
     return 1;
 }
 
+static bool is_empty(const char *directory)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
+    int listed = disk->ops->list(disk, directory, note_file, NULL);
+    return listed == 0 || listed == -ENOENT;
+}
+
 static int verify(const struct offline_storage *storage, struct offline_job *job)
 {
     struct chassis_disk *disk = chassis_disk_posix();
     struct chassis_file *lock = NULL;
     const char *directory = storage->directory(job);
-    int listed = disk->ops->list(disk, directory, note_file, NULL);
-    if (listed == 0 || listed == -ENOENT) { /* a failed restore leaves an empty directory */
+    if (is_empty(directory)) { /* a failed restore leaves an empty directory */
         fprintf(stderr,
                 "no data in '%s': they are lost, or --" OFFLINE_DATA_KEY
                 " must name another directory\n",
@@ -155,15 +161,10 @@ static int copy_input(FILE *copy, const char *path, struct chassis_error *err)
 static int restore_input(const struct offline_storage *storage, struct offline_job *job,
                          struct chassis_error *err)
 {
-    struct chassis_disk *disk = chassis_disk_posix();
     char path[PATH_MAX];
     if (isatty(STDIN_FILENO)) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "--restore - reads a backup, and standard input is a terminal");
-    }
-    int rc = disk->ops->mkdir(disk, job->data_directory);
-    if (rc < 0) {
-        return chassis_error_code(err, rc, "make directory '%s'", job->data_directory);
     }
     snprintf(path, sizeof path, "%s/standard-input", job->data_directory);
     (void)unlink(path);
@@ -172,7 +173,7 @@ static int restore_input(const struct offline_storage *storage, struct offline_j
     if (copy == NULL) {
         return chassis_error_code(err, -errno, "create '%s'", path);
     }
-    rc = copy_input(copy, path, err);
+    int rc = copy_input(copy, path, err);
     fclose(copy);
     if (rc == 0) {
         struct offline_job from_copy = *job;
@@ -210,6 +211,27 @@ static int check_parent(const char *directory, struct chassis_error *err)
                : 0;
 }
 
+/* A mark keeps a node from starting empty after a failure or a kill. Data that are there already get
+ * none, because the storage refuses to replace them. */
+static int restore_under_mark(const struct offline_storage *storage, struct offline_job *job,
+                              struct chassis_error *err)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
+    char mark[PATH_MAX];
+    snprintf(mark, sizeof mark, "%s/" CLUSTER_RESTORING_MARK, job->data_directory);
+    int rc = disk->ops->mkdir(disk, job->data_directory);
+    if (rc < 0) {
+        return chassis_error_code(err, rc, "make directory '%s'", job->data_directory);
+    }
+    if (is_empty(job->consensus) && is_empty(storage->directory(job))) {
+        CHASSIS_TRY(chassis_disk_replace_file(disk, mark, chassis_view_str(""), err));
+    }
+    CHASSIS_TRY(strcmp(job->file, "-") == 0 ? restore_input(storage, job, err)
+                                            : storage->restore(job, err));
+    rc = unlink(mark) == 0 ? disk->ops->dir_sync(disk, job->data_directory) : -errno;
+    return rc == 0 || rc == -ENOENT ? 0 : chassis_error_code(err, rc, "remove '%s'", mark);
+}
+
 static int check_and_restore(const struct offline_storage *storage, struct offline_job *job,
                              struct chassis_error *err)
 {
@@ -218,8 +240,7 @@ static int check_and_restore(const struct offline_storage *storage, struct offli
         check_node_is_stopped(job->consensus, err) != 0) {
         return err->code;
     }
-    return strcmp(job->file, "-") == 0 ? restore_input(storage, job, err)
-                                       : storage->restore(job, err);
+    return restore_under_mark(storage, job, err);
 }
 
 static int restore(const struct offline_storage *storage, struct offline_job *job)

@@ -29,7 +29,7 @@ struct offline_storage {
     const char *(*directory)(const struct offline_job *job);
     /* That directory exists and is locked. Reports each fault, then prints how to repair. */
     void (*verify)(struct offline_job *job);
-    /* Prints what it has done. CHASSIS_CONFIG is wrong usage. */
+    /* The data directory exists. Prints what it has done. CHASSIS_CONFIG is wrong usage. */
     int (*restore)(struct offline_job *job, struct chassis_error *err);
 };
 

@@ -73,14 +73,6 @@ static const char *const *split_command(struct chassis_arena *arena,
     return words;
 }
 
-static bool runs_program(const char *const *words, const char *program)
-{
-    const char *first = words[0] != NULL ? words[0] : "", *slash = strrchr(first, '/');
-    const char *file = slash != NULL ? slash + 1 : first;
-    return strcmp(file, program) == 0 || (strncmp(file, "draft-", strlen("draft-")) == 0 &&
-                                          strcmp(file + strlen("draft-"), program) == 0);
-}
-
 static const char *join_path(struct chassis_arena *arena, const char *folder, const char *path)
 {
     return chassis_arena_printf(arena, "%s%s", path[0] == '/' ? "" : folder, path);
@@ -226,7 +218,7 @@ static const char *compare_services(struct entry e, const struct offline_job *jo
     for (e.service = list != NULL ? list->first : NULL; e.service != NULL;
          e.service = e.service->next) {
         e.words = split_command(e.arena, e.service);
-        if (!runs_program(e.words, job->c->name)) {
+        if (!words_run_program(e.words, job->c->name)) {
             continue;
         }
         const char *directory = chassis_yaml_text(e.service, "directory", "");

@@ -41,11 +41,7 @@ static int restore_journal(struct offline_job *job,
                                  "and '%s' away first; else give another service.data_directory",
                                  job->consensus, journal.directory);
     }
-    int rc = journal.disk->ops->mkdir(journal.disk, job->data_directory);
-    if (rc < 0) {
-        return chassis_error_code(err, rc, "make directory '%s'", job->data_directory);
-    }
-    rc = chassis_streams_restore(job->file, job->c->name, &journal, ret_summary, err);
+    int rc = chassis_streams_restore(job->file, job->c->name, &journal, ret_summary, err);
     int given = offline_give_to_owner(job, journal.directory);
     return rc < 0 || given == 0 ? rc
                                 : chassis_error_code(err, given, "give '%s' to the service's user",

@@ -182,6 +182,63 @@ def a_killed_run_leaves_no_service(running):
             os.kill(int(pid), signal.SIGKILL)
 
 
+def find_processes(word):
+    pids = []
+    for file in Path("/proc").glob("[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):
+            pids += [int(file.parent.name)] * (word.encode() in file.read_bytes())
+    return pids
+
+
+def a_run_that_is_killed_at_a_start_leaves_no_service(running):
+    project = Project(running)
+    name = f"{project.folder}/sleep"
+    os.symlink(shutil.which("sleep"), name)
+    project.write("draft.yaml", f"services: [{{name: sleeper, command: ['{name}', '600']}}]")
+    project.write("ailing.spawned", "")
+    project.run(env={"LD_PRELOAD": f"{os.environ['DRAFT_BUILD']}/tests/e2e/ailments/libailments.so",
+                     "AILING": f"{project.folder}/ailing"})
+    wait_for("the end of dctl", lambda: not project.server.alive())
+    try:
+        check(project.stop() == -signal.SIGKILL and project.output() == "", "it was killed at the start")
+        wait_for("the end of the service", lambda: not find_processes(name))
+    finally:
+        for pid in find_processes(name):
+            os.kill(pid, signal.SIGKILL)
+
+
+def a_project_does_not_lose_a_node_in_silence(running):
+    project = make_project(running)
+    check("starts empty" not in project.run().healthy(), "a first run has no warning")
+    project.stop()
+    shutil.rmtree(project.folder / "data/broker")
+    check("broker starts empty" in project.run().healthy(), "Catalyst is named")
+    project.stop()
+    shutil.rmtree(project.folder / "data/blueprint/consensus")
+    done = call(project.folder, "dctl", "run")
+    check(done.code == 1 and "broker has data, but blueprint has none" in done.err, done.err)
+    project.run(*done.err.partition("first run dctl run ")[2].split()).healthy()
+    project.stop()
+    project.run().healthy()
+
+
+def a_node_does_not_start_empty_after_a_failed_restore(running):
+    for program, flags in ("blueprint", []), ("blueprint", ["--raft.join=auto"]), ("catalyst", []):
+        node, file = running.service(program, flags), f"{running.directory('saved')}/state.draft"
+        check(call(None, "dctl", "cluster", "backup", file, "--endpoint", node.address).code == 0, "saved")
+        node.stop()
+        restore, mark = [*node.argv(), "--restore"], Path(node.data, "restoring")
+        check(run([*restore, "mistyped"]).code != 0 and not mark.exists(), "data that are there stay usable")
+        for remedy in mark.unlink, lambda restore=restore, file=file: run([*restore, file]):
+            shutil.rmtree(node.data)
+            check(run([*restore, "mistyped"]).code != 0, "the restore fails")
+            done = run(node.argv())
+            check(done.code == 2 and f"remove '{mark}'" in done.out + done.err, done.out + done.err)
+            remedy()
+            node.start()
+            node.stop()
+
+
 def a_service_whose_data_go_away_stays_down(running):
     project, env = make_project_of(running, "command: blueprint", top="environment: {}")
     project.edit("draft.yaml", "}]", ", health: 'grpc://127.0.0.1:" + env[PORT] + "'}, "
@@ -297,6 +354,8 @@ def a_command_before_the_start_names_blueprint(running):
 
 main(a_restore_goes_where_dctl_run_reads, the_advice_of_a_restore_is_what_dctl_run_reads,
      a_restore_that_may_go_astray_says_so, a_killed_run_leaves_no_service,
+     a_run_that_is_killed_at_a_start_leaves_no_service, a_project_does_not_lose_a_node_in_silence,
+     a_node_does_not_start_empty_after_a_failed_restore,
      a_service_whose_data_go_away_stays_down, a_node_ends_if_its_data_are_replaced_by_a_copy,
      a_member_that_can_repair_itself_asks_for_a_restart, a_script_that_crashes_leaves_no_child,
      slips_with_a_backup_are_named, a_second_run_says_that_the_first_is_running,

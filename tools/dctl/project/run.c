@@ -1,5 +1,4 @@
 /* dctl run: the services of a draft.yaml under the supervisor, or as systemd units. */
-#include <errno.h>
 #include <limits.h>
 #include <pwd.h>
 #include <stdlib.h>
@@ -7,8 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/array.h"
-#include "os/disk.h"
+#include "data.h"
 #include "supervisor.h"
 #include "systemd.h"
 
@@ -151,46 +149,6 @@ static int load(struct dctl *d, const char *file, struct dctl_project **ret_proj
     return 0;
 }
 
-/* Whether a process keeps the directory locked. One that is just stopping gets a moment. */
-static bool stays_locked(const char *directory)
-{
-    enum { PATIENCE_MS = 2000, PAUSE_MS = 50 };
-    struct chassis_disk *disk = chassis_disk_posix();
-    struct chassis_file *lock;
-    int rc;
-    for (unsigned ms = 0; (rc = disk->ops->lock(disk, directory, &lock)) == -EBUSY;
-         ms += PAUSE_MS) {
-        if (ms >= PATIENCE_MS) {
-            return true;
-        }
-        usleep(PAUSE_MS * 1000);
-    }
-    if (rc == 0) {
-        disk->ops->close(lock);
-    }
-    return false;
-}
-
-/* Refuses a service whose data are in use, because it would fail at each restart. */
-static int check_data_are_free(struct dctl *d, const struct dctl_project *p,
-                               struct chassis_error *err)
-{
-    static const char *const locked[] = {"consensus", "journal"};
-    for (const struct dctl_service *s = p->services; s != p->services + p->n_services; s++) {
-        const char *data = dctl_service_data(&d->arena, s);
-        for (size_t i = 0; data != NULL && i < ARRAY_LEN(locked); i++) {
-            if (stays_locked(DCTL_TEXT(d, "%s/%s", data, locked[i]))) {
-                return chassis_error_set(
-                    err, CHASSIS_ALREADY_EXISTS,
-                    "%s is already running with '%s': stop the other dctl run, or the process that "
-                    "a killed one has left (see lslocks)",
-                    s->name, data);
-            }
-        }
-    }
-    return 0;
-}
-
 static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct dctl_project *project;
@@ -214,7 +172,7 @@ static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *
     if (dctl_flag(d, "to") || dctl_flag(d, "user")) {
         return dctl_usage(d, "--to and --user need --emit systemd");
     }
-    CHASSIS_TRY(check_data_are_free(d, project, err));
+    CHASSIS_TRY(dctl_project_check_data(d, project, err));
     struct dctl_supervisor_options options = {
         .project = project,
         .file = file,

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/utf8.h"
+#include "base/words.h"
 #include "host/files.h"
 #include "supervisor.h"
 #include "systemd.h"
@@ -173,12 +174,6 @@ static void put_dependencies(struct emitter *e, struct chassis_buf *out, uint64_
     }
 }
 
-static bool is_fuse(const char *program)
-{
-    const char *slash = strrchr(program, '/'), *name = slash != NULL ? slash + 1 : program;
-    return strcmp(name, "fuse") == 0 || strcmp(name, "draft-fuse") == 0;
-}
-
 /* Ends the HAProxy of a failed Fuse, like debian/service/draft-fuse-cleanup.service. No service has
  * this name, because its colon would be escaped. A stop of the target does not pass through a
  * failed unit, so it is a part of both. */
@@ -229,7 +224,7 @@ static int make_service(struct emitter *e, unsigned at)
         project, project);
     put_dependencies(e, out, s->after);
     const char *const *words = dctl_service_words(e->arena, s, program, e->options->dctl);
-    if (is_fuse(words[0])) {
+    if (words_run_program(words, "fuse")) {
         add_cleanup(e, project, &e->units[at]);
     }
     chassis_buf_printf(out, "StartLimitIntervalSec=0\n\n[Service]\nType=%s\nUser=%s",
@@ -244,7 +239,8 @@ static int make_service(struct emitter *e, unsigned at)
     put_command(out, "ExecStart", words[0], words + 1);
     if (s->registration != NULL) { /* dctl passes SIGTERM on when it has left the registry */
         chassis_buf_append_str(out, "\nKillMode=mixed");
-    } else if (is_fuse(words[0])) { /* as in the package, HAProxy outlives a restart */
+    } else if (words_run_program(words,
+                                 "fuse")) { /* as in the package, HAProxy outlives a restart */
         chassis_buf_append_str(out, " --fuse.haproxy.stop=false --fuse.haproxy.stop_on_sigterm"
                                     "\nKillMode=process\nRestartKillSignal=SIGINT");
     }
