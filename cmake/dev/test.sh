@@ -14,7 +14,15 @@ unsanitized='.*planted' # the simulations that do not
 too_long_for_ci='^(packages/(real_programs|ports|mixed)|e2e/machine_loss/.*'
 too_long_for_ci+='|e2e/foreign_debezium/real_debezium|e2e/visitors/slow_clients_keep_their_calls'
 too_long_for_ci+='|e2e/way_out/.*_0_9_has_filled|e2e/delete_prefix/it_waits_for_the_last_old_node' # they build 0.9.0
-too_long_for_ci+='|integration/(rpc_drain.*|fuse-haproxy-agree))$' # CI runs these under ASan
+# Of each of these, a shorter case on the same subject stays.
+too_long_for_ci+='|e2e/(way_out|garbage)/.*_as_three|e2e/upgrade/a_cluster_under_load_is_upgraded_twice'
+too_long_for_ci+='|e2e/foreign_kafka_(skips|logins)/.*|e2e/foreign_drasi_mysql/types_and_definitions'
+too_long_for_ci+='|e2e/project_new/from_a_checkout|e2e/release/a_project_becomes_an_image|e2e/console_screens'
+too_long_for_ci+='|e2e/device_sensor/killed_on_a_cortex_m3_.*|e2e/visitors/clients_that_vanish_.*'
+too_long_for_ci+='|e2e/registry/all_of_12000_.*'
+# CI runs these under ASan, the simulations with a fifth of their seeds.
+too_long_for_ci+='|integration/(rpc_drain.*|fuse-haproxy-agree)|unit/(bank|depot|serving_service)_test'
+too_long_for_ci+='|sim/(blueprint|catalyst(-groups|-cluster)?|cluster|draco|drasi(-random)?|sites|streams))$'
 
 # run_tests PRESET [options of ctest that select tests…]
 run_tests() {
