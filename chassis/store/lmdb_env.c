@@ -1,14 +1,33 @@
 #include "store/lmdb_env.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
 
 #include "base/fault.h"
 #include "os/files.h"
 #include "store/lmdb_file.h"
 #include "store/lmdb_writer.h"
 
-enum { READERS_MAX = 510 };
+enum { READERS_MAX = 510, LOCK_FILE_BYTES = 32768 /* for so many readers */ };
 #define SIZE_DEFAULT (16ULL << 30)
+
+/* LMDB maps a sparse lock file, and on a full disk a write to that would be SIGBUS. Returns an errno only
+ * for a lack of room, and leaves other failures to LMDB. */
+static int allocate_lock_file(const char *directory)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/lock.mdb", directory);
+    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return 0;
+    }
+    int rc = posix_fallocate(fd, 0, LOCK_FILE_BYTES);
+    close(fd);
+    return rc == ENOSPC || rc == EDQUOT ? rc : 0;
+}
 
 static int open_file(struct lmdb_env *e, const struct chassis_repository_options *options)
 {
@@ -31,6 +50,9 @@ static int open_file(struct lmdb_env *e, const struct chassis_repository_options
     if (rc == 0) {
         chassis_os_files_storage_begin();
         rc = CHASSIS_FAULT("store.open") ? EIO : chassis_lmdb_check_sizes(options->path);
+        if (rc == 0) {
+            rc = allocate_lock_file(options->path);
+        }
         if (rc == 0) {
             rc = mdb_env_open(e->env, options->path, MDB_NOTLS | (options->sync ? 0U : MDB_NOSYNC),
                               0600);
