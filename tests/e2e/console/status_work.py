@@ -45,7 +45,8 @@ def tokens_end_and_schedules_miss(running):
     wait_for("a skip", lambda: "is still" in dctl_ok(hub.address, "schedules", "get", "tick").out, 60, 0.3)
     finds("an intended skip is no finding", at, [], "--ignore=executions-wait")
     dctl_ok(hub.address, "schedules", "create", "tick", "shout", "--every=1s", "--replace")
-    dctl_ok(hub.address, "limits", "set", "--extension=shout", "--max-waiting=1")
+    done = dctl(hub.address, "limits", "set", "--extension=shout", "--max-waiting=1")
+    check(done.code == 0 and done.err == "", f"one limit is set without a warning {done.err}")
     tenant = dctl_ok(hub.address, "schedules", "get", "tick", "-o", "json").json()["tenant"]
     finds("a miss is", at, [f"schedule-missed/{tenant}/tick"], "--ignore=executions-wait")
     dctl_ok(hub.address, "schedules", "pause", "tick")

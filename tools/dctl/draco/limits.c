@@ -65,8 +65,8 @@ static int cmd_set(struct dctl *d, int argc, char **argv, struct chassis_error *
     req.paused = dctl_flag(d, "pause");
     req.max_running = (uint32_t)dctl_number(d, "max-running", 0);
     req.max_waiting = (uint32_t)dctl_number(d, "max-waiting", 0);
-    req.rate = dctl_field(d, "rate");
-    req.quota = dctl_field(d, "quota");
+    req.rate = dctl_field_or(d, "rate", NULL);
+    req.quota = dctl_field_or(d, "quota", NULL);
     req._paused_case = req.paused || dctl_flag(d, "resume") ? PRESENT(PAUSED) : 0;
     req._max_running_case = dctl_flag(d, "max-running") ? PRESENT(MAX_RUNNING) : 0;
     req._max_waiting_case = dctl_flag(d, "max-waiting") ? PRESENT(MAX_WAITING) : 0;
