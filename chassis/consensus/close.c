@@ -14,6 +14,7 @@
 #include "consensus/observer.h"
 #include "consensus/peers/peer.h"
 #include "consensus/proposal.h"
+#include "journal/moved.h"
 #include "consensus/propose.h"
 #include "consensus/query.h"
 #include "consensus/read.h"
@@ -87,6 +88,7 @@ static void on_final(struct chassis_task *task)
         chassis_post_after(n->o.loop, &n->tick, NODE_TICK_MS * CHASSIS_NS_PER_MS);
         return;
     }
+    journal_end_if_moved(n->disk, n->lock, n->directory, n->log); /* what follows goes by paths */
     if (chassis_store_sync(n->store, &err) == 0) {
         chassis_store_close(n->store);
         n->store = NULL;

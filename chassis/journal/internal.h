@@ -134,6 +134,7 @@ struct prepare_job {
     bool awaited;              /* records wait for it */
     struct chassis_file *file; /* result, once it is whole */
     uint32_t unlink_from, unlink_to;
+    uint32_t open_segment; /* for journal_end_if_gone */
     uint64_t reserve_bytes;
     uint32_t prepared_bytes; /* the owner's copy of `making.filled` */
     uint32_t missing_bytes;  /* of the segment, before this job */

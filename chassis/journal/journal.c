@@ -12,6 +12,7 @@
 
 #include "base/array.h"
 #include "journal/internal.h"
+#include "journal/moved.h"
 #include "journal/space.h"
 
 static size_t payload_max(const struct chassis_journal *j)
@@ -548,6 +549,7 @@ void chassis_journal_drain(struct chassis_journal *j)
 void chassis_journal_close(struct chassis_journal *j, void (*closed)(void *data), void *data)
 {
     CHASSIS_ASSERT(chassis_is_current(j->owner) && !j->closing);
+    journal_end_if_gone(j, journal_find_open_segment(j)); /* that is no clean stop */
     j->closing = j->draining = true;
     j->closed = closed;
     j->closed_data = data;

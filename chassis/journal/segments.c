@@ -174,7 +174,7 @@ static void prepare_run(struct chassis_task *task)
     struct prepare_job *job = chassis_container_of(task, struct prepare_job, task);
     struct chassis_journal *j = chassis_container_of(job, struct chassis_journal, prepare);
     char path[JOURNAL_PATH_MAX];
-    journal_end_if_moved(j->disk, j->lock, j->directory, j->log);
+    journal_end_if_gone(j, job->open_segment);
     for (uint32_t n = job->unlink_from; n < job->unlink_to; n++) {
         journal_segment_path(path, j->directory, n);
         j->disk->ops->unlink(j->disk, path); /* after a failure, the next open removes it */
@@ -370,6 +370,7 @@ void journal_prepare(struct chassis_journal *j)
         drop_free(j, job);
     }
     job->to = to;
+    job->open_segment = journal_find_open_segment(j);
     job->missing_bytes = job->making.size - job->making.filled;
     job->adds_bytes = to != 0 ? to - job->making.filled : 0;
     job->making.allocates = chassis_now_ns(j->owner) < j->holes.filling_ns;

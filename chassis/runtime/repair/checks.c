@@ -35,10 +35,11 @@ static void give_up_if_cut_off(struct chassis *c, const char *refused_by)
     }
 }
 
+/* With raft.new_cluster, members that lose their data together would found an empty cluster. */
 static void note_repairable(struct chassis *c)
 {
     struct chassis_consensus_status status;
-    if (c->settings.raft_join == SETTINGS_JOIN_AUTO) {
+    if (c->settings.raft_join == SETTINGS_JOIN_AUTO && !c->settings.raft_new_cluster) {
         chassis_consensus_status(chassis_consensus(c), &status);
         journal_expect_repair(status.n_members > 1);
     }

@@ -352,7 +352,7 @@ static void put_supervision(struct dctl *d, struct chassis_buf *out,
         return;
     }
     chassis_buf_printf(out,
-                       "Type=notify\nRestart=always\nRestartSec=1\nRestartPreventExitStatus=2\n"
+                       "Type=notify\nRestart=always\nRestartSec=1\nRestartPreventExitStatus=2 79\n"
                        "WatchdogSec=30\nTimeoutStartSec=%" PRIu64 "\nTimeoutStopSec=%" PRIu64 "\n",
                        instance->deployment->ready_within_ms / 1000 + 120,
                        instance->drain_ms / 1000 + STOP_S);

@@ -218,7 +218,8 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
     }
     if (in->s->draining || in->fate == FATE_REMOVE) {
         in->state = INSTANCE_ENDED;
-    } else if (in->said_moved && exit_code == 2) { /* restarted, it would be empty and seem well */
+    } else if (exit_code ==
+               JOURNAL_MOVED_EXIT_CODE) { /* restarted, it would be empty and seem well */
         voice_say(&in->voice, "its data have gone, so it stays down: end dctl run, put them back "
                               "or restore them if you need them, and run it again");
         in->is_without_data = true;
@@ -251,8 +252,6 @@ static void on_line(struct chassis_child *child, enum chassis_child_stream strea
     struct instance *in = data;
     struct stack stack;
     voice_print(&in->voice, false, line);
-    in->said_moved |= line.len != 0 && memmem(line.data, line.len, JOURNAL_MOVED_TEXT,
-                                              strlen(JOURNAL_MOVED_TEXT)) != NULL;
     if (stack_parse(in->s->d, line, &stack)) {
         print_stack(in, &stack);
     }
@@ -304,7 +303,6 @@ void instance_start(struct instance *in)
     in->started_ns = in->complained_ns = chassis_now_ns(in->s->executor);
     in->state = INSTANCE_STARTING;
     in->fate = FATE_KEEP;
-    in->said_moved = false;
     in->started = *in->service;
     if (in->started.auto_ports) {
         in->started.health = DCTL_HEALTH_HTTP;

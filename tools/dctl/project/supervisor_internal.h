@@ -45,8 +45,7 @@ struct instance {
     struct chassis_buf readiness; /* the body of /readyz, from the probe before a complaint */
     char probe_address[32];       /* from the port file */
     struct chassis_timer timer;   /* the next probe, or the end of a pause or of the grace */
-    bool said_moved;              /* the process has logged that its data have gone */
-    bool is_without_data;         /* it has ended for that reason, and is not started again */
+    bool is_without_data; /* it has ended because its data have gone, and is not started again */
     enum instance_state state;
     enum instance_fate fate;
     bool was_healthy; /* at least once, and has not failed for good: its dependents may start */

@@ -11,6 +11,7 @@
 #include "base/utf8.h"
 #include "base/words.h"
 #include "host/files.h"
+#include "journal/moved.h"
 #include "supervisor.h"
 #include "systemd.h"
 
@@ -239,8 +240,8 @@ static int make_service(struct emitter *e, unsigned at)
     put_command(out, "ExecStart", words[0], words + 1);
     if (s->registration != NULL) { /* dctl passes SIGTERM on when it has left the registry */
         chassis_buf_append_str(out, "\nKillMode=mixed");
-    } else if (words_run_program(words,
-                                 "fuse")) { /* as in the package, HAProxy outlives a restart */
+    } else if (words_run_program(words, "fuse")) {
+        /* As in the package, HAProxy outlives a restart. */
         chassis_buf_append_str(out, " --fuse.haproxy.stop=false --fuse.haproxy.stop_on_sigterm"
                                     "\nKillMode=process\nRestartKillSignal=SIGINT");
     }
@@ -248,8 +249,9 @@ static int make_service(struct emitter *e, unsigned at)
         put_probe(e, out, "ExecStartPost", s);
         chassis_buf_append_str(out, " --pid ${MAINPID}");
     }
-    chassis_buf_printf(out, "\nRestart=%s\nRestartSec=1\nTimeoutStopSec=45\n",
-                       restarts[s->restart]);
+    chassis_buf_printf(
+        out, "\nRestart=%s\nRestartSec=1\nRestartPreventExitStatus=%d\nTimeoutStopSec=45\n",
+        restarts[s->restart], JOURNAL_MOVED_EXIT_CODE);
     return 0;
 }
 
