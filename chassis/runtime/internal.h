@@ -463,8 +463,7 @@ void unstage_routes(struct chassis *c);
 void routes_withdraw(struct chassis *c, bool left);
 
 /* cluster.c */
-#define CLUSTER_JOINING_MARK   "joining"   /* in the data directory, while --join writes it */
-#define CLUSTER_RESTORING_MARK "restoring" /* the same, until --restore has succeeded */
+#define CLUSTER_JOINING_MARK "joining" /* in the data directory, while --join writes it */
 void cluster_secret_path(const struct chassis_settings *s, char *out, size_t size);
 int cluster_check_owner(struct chassis *c, struct chassis_error *err);
 /* A service without consensus verifies proofs with a copy of the cluster secret, if it has one. */

@@ -48,8 +48,8 @@ static int configure_streams(struct chassis *c, struct chassis_error *err)
 {
     struct runtime_streams *k = streams_of(c);
     int rc = k->configure(c, &k->wanted, err);
+    k->ops.directory = k->wanted.options.journal.directory;
     if (rc == 0 && k->wanted.replicated) {
-        k->ops.directory = k->wanted.options.journal.directory;
         k->wanted.options.copy_rate = copying.rate;
         k->streams = chassis_streams_new(&k->wanted.options);
         chassis_with_consensus(c, chassis_streams_machine(k->streams));

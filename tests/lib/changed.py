@@ -25,10 +25,11 @@ DEPLOYING = r"dctl/(deploy|release|safeguards|update|gate|inside)|site_board"
 # The second is searched in TOPIC/FILE of an end-to-end file, and in the name of any other test.
 TESTS_OF = {
     r"chassis/(journal|streams|store)/": rf"{DISKS}|damage|failed_sync|scrub|catalyst_(cluster|repair)"
-                                         r"|sim/(streams|streams-alone|catalyst)$",
+                                         r"|gone_data|sim/(streams|streams-alone|catalyst)$",
     r"chassis/(consensus|replica|runtime/(cluster|repair))/": rf"^cluster/|{DISKS}|catch_up|/care$"
-                                                              r"|machine_loss|sim/cluster$",
-    r"chassis/(runtime/offline|consensus/recovery)/": r"verify_keys|project_slips|blueprint/(backup|damage)",
+                                                              r"|machine_loss|gone_data|sim/cluster$",
+    r"chassis/(runtime/offline|consensus/recovery)/": r"verify_keys|gone_data|project_slips"
+                                                       r"|blueprint/(backup|damage)",
     r"chassis/(http|websocket)/": r"^chassis/(files|forms|half|one_port|open|slow|visitors|websocket)"
                                   r"|e2e/(buf_curl|connect|fetch|web_clients|wall_page)|outside_callers",
     r"chassis/(rpc|net|loop|os)/": r"^chassis/(?!realworld)|rpc_drain|-on-lines|fuse/lines|interop/"

@@ -11,6 +11,7 @@
 #include "config/join_file.h"
 #include "consensus/members/join.h"
 #include "os/files.h"
+#include "runtime/cluster/node_data.h"
 #include "runtime/cluster/service.h"
 #include "runtime/crash/ends.h"
 #include "runtime/internal.h"
@@ -19,7 +20,7 @@
 
 #define CONFIG_COPY "cluster-config.yaml"
 #define DAMAGED_TEXT                                                                               \
-    "a key file is not copied, because it has changed on the member that answered: take it from "  \
+    "a key file is not copied, because it is damaged on the member that answered: take it from "   \
     "another member or a backup"
 enum { ASK_MS = 10000, ANSWER_BYTES_MAX = 16 << 20, SECRET_LEN = 32 };
 
@@ -69,7 +70,8 @@ static bool is_no_data(const struct joining *j, const char *name)
            strcmp(name, "lost+found") == 0 || strcmp(name, "revocations") == 0 ||
            strcmp(name, ENDS_FOLDER) == 0 || strncmp(name, "aside-", 6) == 0 ||
            strcmp(name, CLUSTER_JOINING_MARK ".new") == 0 || strcmp(name, REPAIR_STATE_FILE) == 0 ||
-           strcmp(name, CLUSTER_RESTORING_MARK) == 0 ||
+           strcmp(name, NODE_DATA_RESTORING) == 0 || strcmp(name, "consensus.restoring") == 0 ||
+           (strcmp(name, "journal") == 0 && node_data_is_empty(path)) ||
            (secret != NULL && strcmp(secret, path) == 0);
 }
 
@@ -227,7 +229,7 @@ static int write_shared(struct joining *j, const CL(SharedFile) * file, struct c
         return write_config(j, content, err);
     }
     if (strcmp(file->name, KEY_DIGESTS_FILE) == 0) {
-        snprintf(path, sizeof path, "%s/" KEY_DIGESTS_FILE, j->data);
+        key_digests_find_path(j->c, path);
         return access(path, F_OK) != 0 ? create(j, path, content, err) : 0; /* its own are older */
     }
     int rc = place_of(j, file->name, path, err);

@@ -8,6 +8,7 @@
 #include "consensus/peers/transport_grpc.h"
 #include "os/os.h"
 #include "rpc/access/precheck.h"
+#include "runtime/cluster/node_data.h"
 
 #define NEW_MARK "unconfirmed" /* in the data directory, until a wait has passed without a call */
 
@@ -60,22 +61,26 @@ static bool may_be_member(const struct chassis *c)
            !is_given(c, "raft.new_cluster");
 }
 
-/* Refuses to begin without data after a restore that has failed. A node that waits for its cluster may
- * have got them from there. */
-static int check_restore_has_ended(const struct chassis *c, bool decided, struct chassis_error *err)
+/* Refuses to begin without data after a restore that has failed. */
+static int check_restore_has_ended(const struct chassis *c, struct chassis_error *err)
 {
+    const char *data = c->settings.data_directory;
+    const char *journal = c->streams != NULL ? c->streams->directory : NULL;
     char mark[PATH_MAX];
-    bool waits = decided && !(c->settings.raft_new_cluster && is_alone(c));
-    path_of(c, CLUSTER_RESTORING_MARK, mark);
-    if (waits || has_file(c, "consensus/identity")) {
-        (void)unlink(mark);
-    } else if (has_file(c, CLUSTER_RESTORING_MARK)) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "--restore did not finish in '%s': run it again, or remove '%s' "
-                                 "to start without the backup",
-                                 c->settings.data_directory, mark);
+    path_of(c, NODE_DATA_RESTORING, mark);
+    if (!node_data_await_restore(data, journal)) {
+        (void)unlink(mark); /* the data were put back, or have come from the cluster */
+        return 0;
     }
-    return 0;
+    if (journal != NULL && !node_data_is_empty(journal)) {
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "--restore was cut short in '%s': move '%s' away, and run it again", data, journal);
+    }
+    return chassis_error_set(err, CHASSIS_CONFIG,
+                             "--restore did not finish in '%s': run it again, or remove '%s' to "
+                             "start without the backup",
+                             data, mark);
 }
 
 int lost_member_check_data(struct chassis *c, struct chassis_error *err)
@@ -90,8 +95,8 @@ int lost_member_check_data(struct chassis *c, struct chassis_error *err)
         return chassis_error_set(err, CHASSIS_CONFIG, "--join did not finish in '%s': run it again",
                                  data);
     }
+    CHASSIS_TRY(check_restore_has_ended(c, err));
     bool decided = c->machine != NULL && c->settings.raft_join == SETTINGS_JOIN_AUTO;
-    CHASSIS_TRY(check_restore_has_ended(c, decided, err));
     if (has_data(c) || (decided && !has_file(c, NEW_MARK))) {
         return 0;
     }

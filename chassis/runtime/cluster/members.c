@@ -197,7 +197,8 @@ static int share_file(struct welcome *w, const char *name, const char *path)
     struct chassis_buf content = {0};
     if (w->n_files + w->n_damaged == SHARED_FILES_MAX) {
         return chassis_error_set(&w->err, CHASSIS_FAILED_PRECONDITION,
-                                 "the nodes share more than %d files", SHARED_FILES_MAX);
+                                 "the nodes share more than %d files: remove old keys",
+                                 SHARED_FILES_MAX);
     }
     if (key_digests_is_damaged(chassis_call_data(w->call), name)) {
         w->damaged[w->n_damaged++] =
@@ -229,7 +230,9 @@ static int share(struct welcome *w, const char *name, const char *path)
 {
     struct chassis_disk *disk = chassis_disk_posix();
     struct stat st;
-    if (path == NULL || path[0] == '\0' || (stat(path, &st) != 0 && errno == ENOENT)) {
+    if (path == NULL || path[0] == '\0' ||
+        (stat(path, &st) != 0 && errno == ENOENT &&
+         !key_digests_is_damaged(chassis_call_data(w->call), name))) {
         return 0;
     }
     if (stat(path, &st) != 0 || !S_ISDIR(st.st_mode)) {
@@ -269,7 +272,7 @@ static void welcome_run(struct chassis_task *task)
     struct welcome *w = chassis_container_of(task, struct welcome, task);
     struct chassis *c = chassis_call_data(w->call);
     char digests[PATH_MAX]; /* by them the new node knows a sound key */
-    snprintf(digests, sizeof digests, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
+    key_digests_find_path(c, digests);
     int rc = share(w, CLUSTER_SHARED_CONFIG, chassis_config_file(c->config).path);
     if (rc == 0) {
         rc = share(w, KEY_DIGESTS_FILE, digests);

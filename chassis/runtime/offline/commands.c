@@ -12,6 +12,7 @@
 #include "os/disk.h"
 #include "os/files.h"
 #include "runtime/arguments.h"
+#include "runtime/cluster/node_data.h"
 #include "runtime/internal.h"
 #include "runtime/offline/key_digests.h"
 #include "runtime/offline/project.h"
@@ -77,24 +78,12 @@ void chassis_runtime_with_key_verifier(struct chassis *c, runtime_key_verifier *
     c->verify_keys_data = data;
 }
 
-static int note_file(const char *name, void *data)
-{
-    return 1;
-}
-
-static bool is_empty(const char *directory)
-{
-    struct chassis_disk *disk = chassis_disk_posix();
-    int listed = disk->ops->list(disk, directory, note_file, NULL);
-    return listed == 0 || listed == -ENOENT;
-}
-
 static int verify(const struct offline_storage *storage, struct offline_job *job)
 {
     struct chassis_disk *disk = chassis_disk_posix();
     struct chassis_file *lock = NULL;
     const char *directory = storage->directory(job);
-    if (is_empty(directory)) { /* a failed restore leaves an empty directory */
+    if (node_data_is_empty(directory)) { /* a failed restore leaves an empty directory */
         fprintf(stderr,
                 "no data in '%s': they are lost, or --" OFFLINE_DATA_KEY
                 " must name another directory\n",
@@ -218,12 +207,12 @@ static int restore_under_mark(const struct offline_storage *storage, struct offl
 {
     struct chassis_disk *disk = chassis_disk_posix();
     char mark[PATH_MAX];
-    snprintf(mark, sizeof mark, "%s/" CLUSTER_RESTORING_MARK, job->data_directory);
+    snprintf(mark, sizeof mark, "%s/" NODE_DATA_RESTORING, job->data_directory);
     int rc = disk->ops->mkdir(disk, job->data_directory);
     if (rc < 0) {
         return chassis_error_code(err, rc, "make directory '%s'", job->data_directory);
     }
-    if (is_empty(job->consensus) && is_empty(storage->directory(job))) {
+    if (node_data_is_empty(job->consensus) && node_data_is_empty(storage->directory(job))) {
         CHASSIS_TRY(chassis_disk_replace_file(disk, mark, chassis_view_str(""), err));
     }
     CHASSIS_TRY(strcmp(job->file, "-") == 0 ? restore_input(storage, job, err)
@@ -248,8 +237,8 @@ static int restore(const struct offline_storage *storage, struct offline_job *jo
     struct chassis_error err = {0};
     int rc = check_and_restore(storage, job, &err);
     if (rc == 0) {
-        err = read_service_keys(job->c); /* they were there before */
-        if (err.code == CHASSIS_CORRUPT) {
+        err = read_service_keys(job->c); /* they are not in a backup */
+        if (err.code == CHASSIS_CORRUPT || err.code == CHASSIS_NOT_FOUND) {
             fprintf(stderr, "%s: warning: before the start, repair this: %s\n", job->c->name,
                     chassis_error_text(&err));
         }

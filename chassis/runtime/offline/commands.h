@@ -38,7 +38,8 @@ struct offline_storage {
 int offline_run(struct chassis *c, const struct offline_storage *storage, const void *data);
 
 /* Has --verify read the service's own key files. `verify` writes nothing, and fails with
- * CHASSIS_CORRUPT for a damaged one. Another failure is shown as a warning. At most one. */
+ * CHASSIS_CORRUPT for a damaged one. Another failure is shown as a warning, by --restore only if it is
+ * CHASSIS_NOT_FOUND. At most one. */
 typedef int runtime_key_verifier(struct chassis *c, void *data, struct chassis_error *err);
 void chassis_runtime_with_key_verifier(struct chassis *c, runtime_key_verifier *verify, void *data);
 

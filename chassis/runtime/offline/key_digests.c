@@ -34,11 +34,16 @@ static void write_noted(struct chassis_buf *out, const struct key *key)
     chassis_buf_append(out, key->digest, sizeof key->digest);
 }
 
+void key_digests_find_path(const struct chassis *c, char ret_path[PATH_MAX])
+{
+    snprintf(ret_path, PATH_MAX, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
+}
+
 /* CHASSIS_NOT_FOUND if no key has been noted. */
 static int read_digests(const struct chassis *c, char ret_path[PATH_MAX],
                         struct chassis_buf *ret_payload, struct chassis_error *err)
 {
-    snprintf(ret_path, PATH_MAX, "%s/" KEY_DIGESTS_FILE, c->settings.data_directory);
+    key_digests_find_path(c, ret_path);
     return small_file_read(chassis_disk_posix(), ret_path, magic, FORMAT, ret_payload, err);
 }
 
@@ -225,6 +230,20 @@ bool key_digests_is_damaged(struct chassis *c, const char *name)
     }
     chassis_buf_fini(&payload);
     return is_damaged;
+}
+
+bool key_digests_allow(const struct chassis *c, const char *name, struct chassis_view content)
+{
+    struct chassis_buf payload = {0};
+    struct key noted;
+    char path[PATH_MAX];
+    uint8_t digest[sizeof noted.digest];
+    (void)read_digests(c, path, &payload, NULL);
+    chassis_auth_sha256(content, digest);
+    bool differs =
+        find_noted(&payload, name, &noted) && memcmp(digest, noted.digest, sizeof digest) != 0;
+    chassis_buf_fini(&payload);
+    return !differs;
 }
 
 static enum chassis_check_state check_key_files(void *data, struct chassis_buf *ret_why)

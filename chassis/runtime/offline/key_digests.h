@@ -10,10 +10,13 @@
 #ifndef CHASSIS_RUNTIME_OFFLINE_KEY_DIGESTS_H
 #define CHASSIS_RUNTIME_OFFLINE_KEY_DIGESTS_H
 
+#include <limits.h>
+
 #include <chassis/chassis.h>
 
 #define KEY_DIGESTS_FILE "key-digests"
 
+void key_digests_find_path(const struct chassis *c, char ret_path[PATH_MAX]);
 /* Adds the check `key_files`, which is degraded while a noted key has changed or the newest is gone. */
 void key_digests_add_check(struct chassis *c);
 /* Notes all keys that the service uses now, and logs each one that has changed or is gone. False if they
@@ -25,5 +28,7 @@ typedef void key_digests_report(const struct chassis_error *err, void *data);
 void key_digests_verify(struct chassis *c, key_digests_report *report, void *data);
 /* Whether that file, or another one of the same key, has changed or vanished since it was noted. */
 bool key_digests_is_damaged(struct chassis *c, const char *name);
+/* Whether a file that is made anew may have that content: false if another one is noted. */
+bool key_digests_allow(const struct chassis *c, const char *name, struct chassis_view content);
 
 #endif

@@ -10,6 +10,7 @@
 #include "base/hex.h"
 #include "consensus/identity.h"
 #include "runtime/cluster/founding.h"
+#include "runtime/cluster/node_data.h"
 #include "runtime/repair/calls.h"
 #include "runtime/repair/joiner.h"
 #include "runtime/repair/waiting.h"
@@ -28,13 +29,6 @@ static struct repair_folders folders_of(const struct chassis *c)
 {
     return (struct repair_folders){c->settings.data_directory,
                                    c->streams != NULL ? c->streams->directory : NULL};
-}
-
-static bool has_file(const char *folder, const char *name)
-{
-    char path[2 * PATH_MAX];
-    snprintf(path, sizeof path, "%s/%s", folder, name);
-    return access(path, F_OK) == 0 || errno != ENOENT;
 }
 
 static void add_peer(struct joiner *j, const char *name, const char *address)
@@ -99,8 +93,8 @@ static int read_data(struct joiner *j, struct chassis_error *err)
     }
     j->alone = has_table ? table.n == 1
                          : found == 0 && !id->entered && id->n_members == 1 &&
-                               !has_file(j->consensus, "members");
-    if (has_file(j->consensus, "removed")) {
+                               !node_data_has_file(j->consensus, "members");
+    if (node_data_has_file(j->consensus, "removed")) {
         j->data = JOIN_DATA_REMOVED;
     } else if (found == CHASSIS_NOT_FOUND && repair_folder_is_used(j->consensus)) {
         j->data = JOIN_DATA_UNFIT;
@@ -116,8 +110,8 @@ static int read_data(struct joiner *j, struct chassis_error *err)
 /* The journal of a lone node becomes a cluster of one when it is opened. */
 static bool has_something_to_open(const struct joiner *j)
 {
-    return has_file(j->consensus, "identity") || has_file(j->folders.data, CLUSTER_JOINING_MARK) ||
-           (j->folders.journal != NULL && has_file(j->folders.journal, "high-water"));
+    return node_data_exist(j->folders.data, j->folders.journal) ||
+           node_data_has_file(j->folders.data, CLUSTER_JOINING_MARK);
 }
 
 /* Damage sets `data`. A secret that the attempt has made would be that of no cluster. */
@@ -126,7 +120,7 @@ static int try_to_open(struct joiner *j, struct chassis_error *err)
     char secret[PATH_MAX];
     cluster_secret_path(&j->c->settings, secret, sizeof secret);
     bool had_secret = lstat(secret, &(struct stat){0}) == 0 || errno != ENOENT;
-    bool had_identity = has_file(j->consensus, "identity");
+    bool had_identity = node_data_has_file(j->consensus, "identity");
     int rc = stage_cluster(j->c, err);
     if (j->alone ||
         !(rc == CHASSIS_CORRUPT || (rc == CHASSIS_FAILED_PRECONDITION && !had_identity))) {
@@ -236,6 +230,7 @@ static struct join_decision decide(struct joiner *j, const struct join_answer *a
         .begun_in = j->state.begun_in,
         .unmounted = unmounted,
         .new_cluster = s->raft_new_cluster,
+        .awaits_restore = node_data_await_restore(j->folders.data, j->folders.journal),
         .n_listed = (unsigned)s->raft_members.n,
         .listed = j->listed,
         .has_room = repair_has_room(&j->folders, j->bytes),
@@ -451,8 +446,9 @@ static int convert_lone_journal(struct joiner *j, struct chassis_error *err)
 
 static bool has_lone_journal(const struct joiner *j)
 {
-    return j->folders.journal != NULL && has_file(j->folders.journal, "high-water") &&
-           !has_file(j->consensus, "identity") && !has_file(j->folders.data, CLUSTER_JOINING_MARK);
+    return j->folders.journal != NULL && node_data_has_file(j->folders.journal, "high-water") &&
+           !node_data_has_file(j->consensus, "identity") &&
+           !node_data_has_file(j->folders.data, CLUSTER_JOINING_MARK);
 }
 
 static int join(struct joiner *j, struct chassis_error *err)

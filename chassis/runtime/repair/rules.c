@@ -6,6 +6,8 @@
 
 #include <chassis/error.h>
 
+#include "runtime/cluster/node_data.h"
+
 typedef Draft__Cluster__V1__NodeStatus node_row;
 typedef Draft__Cluster__V1__StatusResponse cluster_status;
 #define ROLE(name)       DRAFT__CLUSTER__V1__ROLE__ROLE_##name
@@ -134,6 +136,11 @@ static bool may_not_found(const struct join_self *self, bool has_founder, struct
     static const char none[] = "no member of its cluster answers";
     if (self->data != JOIN_DATA_NONE || self->begun_in[0] != '\0') {
         return waits(d, "%s", none);
+    }
+    if (self->awaits_restore) {
+        return waits(
+            d, "--restore did not finish: run it again, or remove the file '" NODE_DATA_RESTORING
+               "' from the data directory");
     }
     if (!self->new_cluster) {
         return waits(d, "%s, and raft.new_cluster is false", none);

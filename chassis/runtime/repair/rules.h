@@ -32,6 +32,7 @@ struct join_self {
     const char *begun_in;    /* the cluster in which it has begun to join; "" = none */
     const char *unmounted;   /* a file system of its data that is not mounted; "" = none */
     bool new_cluster;        /* raft.new_cluster */
+    bool awaits_restore;     /* one has begun in its data directory, and not ended */
     unsigned n_listed;       /* in raft.members */
     bool listed;             /* it is among them, or there are none */
     bool has_room;           /* for a second copy of its data */

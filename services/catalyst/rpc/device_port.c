@@ -22,6 +22,8 @@
 enum { HEADER_BYTES_MAX = 8 << 10 }; /* allocated for each connection */
 enum { RETRY_MS = 3000 };
 
+#define SECRET_NAME "devices.secret" /* among the shared files */
+
 CONFIG_TABLE(cat_device_keys, cat_device_port, CAT_DEVICE_KEYS);
 
 static void secret_path(const struct chassis_settings *s, void *data, char ret_path[PATH_MAX])
@@ -58,16 +60,20 @@ static bool is_in_use(const struct cat_device_port *p)
 
 static void note_digest(const struct cat_device_port *p)
 {
-    static const char *const name = "devices.secret";
+    static const char *const name = SECRET_NAME;
     (void)key_digests_note(p->chassis, &name, 1);
 }
 
-static int save_secret(struct cat_device_port *p, const char *path, struct chassis_error *err)
+/* One of several members must not take another secret than the cluster had, because it could lead. */
+static int save_secret(struct cat_device_port *p, const char *path, bool is_member,
+                       struct chassis_error *err)
 {
     char text[2 * CHASSIS_AUTH_MAC_LEN + 2];
     *hex_encode(p->secret.data, CHASSIS_AUTH_MAC_LEN, text) = '\n';
-    int rc = chassis_disk_replace_file(chassis_disk_posix(), path,
-                                       chassis_view(text, sizeof text - 1), err);
+    struct chassis_view content = chassis_view(text, sizeof text - 1);
+    int rc = is_member && !key_digests_allow(p->chassis, SECRET_NAME, content)
+                 ? refuse_missing(path, err)
+                 : chassis_disk_replace_file(chassis_disk_posix(), path, content, err);
     p->unsaved = rc != 0;
     if (rc == 0) {
         note_digest(p);
@@ -81,7 +87,7 @@ static int confirm_secret(struct cat_device_port *p, struct chassis_error *err)
     char path[PATH_MAX];
     secret_path(chassis_runtime_settings(p->chassis), p, path);
     bool in_use = is_in_use(p);
-    int rc = in_use ? refuse_missing(path, err) : save_secret(p, path, err);
+    int rc = in_use ? refuse_missing(path, err) : save_secret(p, path, false, err);
     if (rc != 0) {
         chassis_error_wrap(err, "catalyst.devices.secret");
     }
@@ -106,7 +112,7 @@ static int share_secret(struct cat_device_port *p, struct chassis_error *err)
                          chassis_view_str("catalyst-devices-secret-v1"), mac);
         chassis_buf_append(&p->secret, mac, sizeof mac);
         p->unsaved = true;
-        rc = status.n_members > 1 ? save_secret(p, path, err) : 0;
+        rc = status.n_members > 1 ? save_secret(p, path, true, err) : 0;
     }
     if (rc != 0) {
         chassis_error_wrap(err, "catalyst.devices.secret");
@@ -446,6 +452,6 @@ void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
     chassis_runtime_with_closer(c, close_port, p);
     chassis_runtime_with_key_verifier(c, verify_secret, p);
     key_digests_add_check(c);
-    chassis_runtime_with_shared_file(c, "devices.secret", secret_path, p);
+    chassis_runtime_with_shared_file(c, SECRET_NAME, secret_path, p);
     chassis_with_rpc_handler(c, cat_device_admin_service(p));
 }

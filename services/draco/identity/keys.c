@@ -72,6 +72,10 @@ static int key_open(const char *directory, bool create, struct key *key, struct 
     struct chassis_buf secret = {0};
     snprintf(path, sizeof path, "%s/%s.pem", directory, key->id.key);
     int r = chassis_rsa_open(path, create, &key->rsa, err);
+    if (r == -ENOENT) {
+        chassis_error_set(err, r, "'%s' is missing: put it back, or remove %s.secret too", path,
+                          key->id.key);
+    }
     snprintf(path, sizeof path, "%s/%s.secret", directory, key->id.key);
     if (r == 0 && (r = chassis_auth_secret_open(path, create, &secret, err)) == CHASSIS_CORRUPT) {
         chassis_error_set(err, r, "'%s' must hold 64 hexadecimal digits", path);

@@ -172,7 +172,14 @@ static int verify_keys(struct chassis *c, void *data, struct chassis_error *err)
     char directory[PATH_MAX];
     struct draco_keys *opened = NULL; /* as in a cluster, where no first key is made */
     keys_directory(chassis_runtime_settings(c), NULL, directory);
-    int r = access(directory, F_OK) == 0 ? draco_keys_open(directory, false, &opened, err) : 0;
+    if (access(directory, F_OK) != 0) {
+        return chassis_error_set(
+            err, CHASSIS_NOT_FOUND,
+            "there is no '%s', and a backup has no keys: put them back, or all "
+            "agent tokens and signed URLs will be refused",
+            directory);
+    }
+    int r = draco_keys_open(directory, false, &opened, err);
     draco_keys_close(opened);
     return r;
 }

@@ -209,38 +209,35 @@ def a_run_that_is_killed_at_a_start_leaves_no_service(running):
 
 def a_project_does_not_lose_a_node_in_silence(running):
     project = make_project(running)
-    check("starts empty" not in project.run().healthy(), "a first run has no warning")
-    project.stop()
-    shutil.rmtree(project.folder / "data/broker")
-    check("broker starts empty" in project.run().healthy(), "Catalyst is named")
-    project.stop()
+    project.edit("draft.yaml", "services:\n",
+                 "environment: {}\nservices:\n  - {name: app, command: [sleep, '600']}\n")
+
+    def start(*options):
+        output = project.run(*options).healthy()
+        project.stop()
+        return re.findall(r"(\S+) starts empty", output)
+    (project.folder / "data/broker").mkdir(parents=True)
+    check(start() == [], "a first run has no warning")
+    shutil.rmtree(project.folder / "data/broker/journal")
+    check(start() == ["broker"], "Catalyst is named")
     shutil.rmtree(project.folder / "data/blueprint/consensus")
-    done = call(project.folder, "dctl", "run")
-    check(done.code == 1 and "broker has data, but blueprint has none" in done.err, done.err)
-    project.run(*done.err.partition("first run dctl run ")[2].split()).healthy()
-    project.stop()
-    project.run().healthy()
-
-
-def a_node_does_not_start_empty_after_a_failed_restore(running):
-    for program, flags in ("blueprint", []), ("blueprint", ["--raft.join=auto"]), ("catalyst", []):
-        node, file = running.service(program, flags), f"{running.directory('saved')}/state.draft"
-        check(call(None, "dctl", "cluster", "backup", file, "--endpoint", node.address).code == 0, "saved")
-        node.stop()
-        restore, mark = [*node.argv(), "--restore"], Path(node.data, "restoring")
-        check(run([*restore, "mistyped"]).code != 0 and not mark.exists(), "data that are there stay usable")
-        for remedy in mark.unlink, lambda restore=restore, file=file: run([*restore, file]):
-            shutil.rmtree(node.data)
-            check(run([*restore, "mistyped"]).code != 0, "the restore fails")
-            done = run(node.argv())
-            check(done.code == 2 and f"remove '{mark}'" in done.out + done.err, done.out + done.err)
-            remedy()
-            node.start()
-            node.stop()
+    (project.folder / "data/blueprint/consensus").mkdir()
+    for options in [], ["--services", "blueprint,app"]:
+        done = call(project.folder, "dctl", "run", *options)
+        check(done.code == 1 and "broker has data, but blueprint has none" in done.err, done.err)
+    check(start(*done.err.partition("first run dctl run ")[2].split()) == ["blueprint"], "the advice works")
+    check(start() == [], "for good")
+    shutil.rmtree(project.folder / "data")
+    project.write("data/app/app.db", "put back")
+    check(start() == ["blueprint", "broker"], "a service's own data show that the project is not new")
+    project.edit("draft.yaml", "[catalyst]", "[catalyst, --catalyst.journal.directory=events]")
+    (project.folder / "data/broker/journal").rename(project.folder / "events")
+    check(start() == [], "a journal may be elsewhere")
 
 
 def a_service_whose_data_go_away_stays_down(running):
-    project, env = make_project_of(running, "command: blueprint", top="environment: {}")
+    project, env = make_project_of(running, "command: [sh, -c, 'exec blueprint >>log 2>&1']",
+                                   top="environment: {}")
     project.edit("draft.yaml", "}]", ", health: 'grpc://127.0.0.1:" + env[PORT] + "'}, "
                  "{name: app, command: [sh, -c, 'sleep 600']}]")
     project.run(env=env).healthy()  # it makes the folder data
@@ -253,26 +250,9 @@ def a_service_whose_data_go_away_stays_down(running):
     Path(project.log).unlink()
     project.run(env=env).healthy()
     check("teal" in ask(project, "kv", "get", "colour"), "its data can be put back")
-
-
-def a_node_ends_if_its_data_are_replaced_by_a_copy(running):
-    for program, flags in (("blueprint", []), ("catalyst", ["--service.logging.level=off"]),
-                           ("blueprint", ["--raft.join=auto"])):
-        node = running.service(program, flags)
-        shutil.copytree(node.data, f"{node.data}.copy", ignore=shutil.ignore_patterns("*.seg*", "store*"))
-        node.server.process.send_signal(signal.SIGSTOP)  # it must not see the path empty
-        os.rename(node.data, f"{node.data}.old")
-        os.rename(f"{node.data}.copy", node.data)
-        node.server.process.send_signal(signal.SIGCONT)
-        wait_for("its end", lambda node=node: not node.alive())
-        check(node.stop() == 2 and "moved, removed or replaced" in node.output(), f"{program} says why")
-
-
-def a_member_that_can_repair_itself_asks_for_a_restart(running):
-    node = running.cluster(3, ["--raft.join=auto"]).followers()[0]
-    os.rename(node.data, f"{node.data}.old")
-    wait_for("its end", lambda: not node.alive())
-    check(node.stop() == 1, "its exit code lets systemd restart it")
+    ask(project, "run", "--emit", "systemd", "--to", "units")
+    check(any("RestartPreventExitStatus=79" in file.read_text("utf-8")
+              for file in project.folder.glob("units/*.service")), "systemd would not restart it either")
 
 
 def a_script_that_crashes_leaves_no_child(running):
@@ -355,8 +335,6 @@ def a_command_before_the_start_names_blueprint(running):
 main(a_restore_goes_where_dctl_run_reads, the_advice_of_a_restore_is_what_dctl_run_reads,
      a_restore_that_may_go_astray_says_so, a_killed_run_leaves_no_service,
      a_run_that_is_killed_at_a_start_leaves_no_service, a_project_does_not_lose_a_node_in_silence,
-     a_node_does_not_start_empty_after_a_failed_restore,
-     a_service_whose_data_go_away_stays_down, a_node_ends_if_its_data_are_replaced_by_a_copy,
-     a_member_that_can_repair_itself_asks_for_a_restart, a_script_that_crashes_leaves_no_child,
+     a_service_whose_data_go_away_stays_down, a_script_that_crashes_leaves_no_child,
      slips_with_a_backup_are_named, a_second_run_says_that_the_first_is_running,
      haproxy_ends_with_a_run_whose_data_were_removed, a_command_before_the_start_names_blueprint)

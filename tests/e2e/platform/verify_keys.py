@@ -125,6 +125,25 @@ def a_new_member_gets_no_damaged_key(running):
     check("has changed" not in verify(second).out, "which it accepts")
 
 
+def a_new_member_of_catalyst_makes_up_no_secret(running):
+    secret = Path(running.directory("secret"), "devices.secret")
+    secret.write_text("5a" * 32 + "\n", "ascii")
+    secret.chmod(0o600)
+    members = Members(running, "catalyst", lambda name: ["--catalyst.replicated"])
+    first, second = members.begin(), members.make("second")
+    first.stop()
+    Path(first.data, "key-digests").unlink(missing_ok=True)
+    shutil.copy(secret, first.data)
+    first.start()
+    Path(first.data, secret.name).unlink()
+    done = members.join(second, members.invite(second))
+    check(done.code == 0 and "devices.secret: a key file is not copied" in done.err, done.err)
+    start = run(second.argv(), cwd=second.directory)
+    check(start.code == 2 and "devices.secret' is missing" in start.out + start.err, start.out + start.err)
+    shutil.copy(secret, second.data)
+    second.start()
+
+
 def the_loss_of_the_newest_key_is_no_rotation(running):
     node = running.service("draco")
     keys = Path(node.data, "keys")
@@ -137,6 +156,8 @@ def the_loss_of_the_newest_key_is_no_rotation(running):
     add_key("a")
     add_key("a-1")
     node.stop()
+    (keys / "a-1.pem").unlink()
+    check("or remove a-1.secret too" in run(node.argv()).err, "half a key stops the start, with advice")
     (keys / "a-1.secret").unlink()
     for _ in range(2):
         node.start()
@@ -172,5 +193,5 @@ def a_disk_that_cannot_be_written_is_not_called_damaged(running):
 
 main(each_key_file_is_read, a_changed_key_stays_damaged_until_that_is_accepted,
      the_keys_are_sought_where_the_configuration_says, a_new_member_gets_no_damaged_key,
-     the_loss_of_the_newest_key_is_no_rotation, stored_digests_are_read,
-     a_disk_that_cannot_be_written_is_not_called_damaged)
+     a_new_member_of_catalyst_makes_up_no_secret, the_loss_of_the_newest_key_is_no_rotation,
+     stored_digests_are_read, a_disk_that_cannot_be_written_is_not_called_damaged)

@@ -102,6 +102,8 @@ const char *const *dctl_service_words(struct chassis_arena *arena, const struct 
 const char *dctl_service_path(const struct dctl_service *s);
 /* The data directory that its command or its `environment` names; NULL without. */
 const char *dctl_service_data(struct chassis_arena *arena, const struct dctl_service *s);
+/* Whether a flag, a variable or its configuration file gives the key a value. */
+bool dctl_service_sets(struct chassis_arena *arena, const struct dctl_service *s, const char *key);
 /* Its program, looked for in that PATH, in the folder `platform`, then in dctl's PATH; else NULL. */
 const char *dctl_service_program(struct chassis_arena *arena, const struct dctl_service *s,
                                  const char *platform);

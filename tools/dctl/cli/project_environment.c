@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/spelling.h"
+#include "config/names.h"
 #include "config/yaml.h"
 #include "project.h"
 
@@ -125,6 +126,28 @@ static bool sets(struct chassis_arena *arena, const struct chassis_yaml_node *ma
     return false;
 }
 
+static bool file_sets(struct chassis_arena *arena, const struct dctl_service *s, const char *key)
+{
+    struct chassis_yaml *yaml;
+    struct chassis_error ignored = {0}; /* the service reports a wrong file itself */
+    if (chassis_yaml_load(dctl_service_config_file(arena, s), &yaml, &ignored) != 0) {
+        return false;
+    }
+    bool is_set = sets(arena, chassis_yaml_root(yaml), "", key);
+    chassis_yaml_free(yaml);
+    return is_set;
+}
+
+bool dctl_service_sets(struct chassis_arena *arena, const struct dctl_service *s, const char *key)
+{
+    char name[128];
+    chassis_config_env_name(key, name, sizeof name);
+    const char *variable = value_of(s->environment, chassis_arena_printf(arena, "%s=", name));
+    return spelling_find_option(s->argv + 1, chassis_arena_printf(arena, "--%s", key), variable) !=
+               NULL ||
+           getenv(name) != NULL || file_sets(arena, s, key);
+}
+
 /* "a:1,b:2" as URLs. */
 static const char *entrypoint_of(struct chassis_arena *arena, const struct dctl_context *c,
                                  const char *endpoints)
@@ -147,19 +170,15 @@ void dctl_service_complete(struct chassis_arena *arena, const struct dctl_projec
 {
     const char *added[8] = {0}, **next = added;
     const char *endpoints = p->context.endpoint != NULL ? p->context.endpoint : "127.0.0.1:2221";
-    struct chassis_yaml *yaml = NULL;
-    struct chassis_error ignored = {0}; /* the service reports a wrong file itself */
     if (p->environment != NULL) {
         s->environment = dctl_environment_merge(arena, p->environment, s->environment);
     }
-    bool read = chassis_yaml_load(dctl_service_config_file(arena, s), &yaml, &ignored) == 0;
-    const struct chassis_yaml_node *config = read ? chassis_yaml_root(yaml) : NULL;
     *next++ = chassis_arena_printf(arena, "DRAFT_ENDPOINT=%s", endpoints);
-    if (!sets(arena, config, "", "service.entrypoint")) {
+    if (!file_sets(arena, s, "service.entrypoint")) {
         *next++ = chassis_arena_printf(arena, "DRAFT_SERVICE_ENTRYPOINT=%s",
                                        entrypoint_of(arena, &p->context, endpoints));
     }
-    if (!sets(arena, config, "", "service.data_directory")) {
+    if (!file_sets(arena, s, "service.data_directory")) {
         *next++ = chassis_arena_printf(arena, "DRAFT_SERVICE_DATA_DIRECTORY=%s/data/%s",
                                        p->context.root, s->name);
     }
@@ -169,7 +188,4 @@ void dctl_service_complete(struct chassis_arena *arena, const struct dctl_projec
         *next = "DRAFT_SERVICE_NETWORK_ADMIN_PORT=0";
     }
     s->environment = dctl_environment_merge(arena, added, s->environment);
-    if (read) {
-        chassis_yaml_free(yaml);
-    }
 }

@@ -8,8 +8,9 @@
 
 #include "supervisor.h"
 
-/* Fails if data are in use, or if only Blueprint's are missing. Names other nodes that have none. */
-int dctl_project_check_data(struct dctl *d, const struct dctl_project *p,
-                            struct chassis_error *err);
+/* Fails if data are in use, or if the platform has data and Blueprint has none. Warns of other nodes
+ * that start empty. `chosen` has the services of `whole` that are to run. */
+int dctl_project_check_data(struct dctl *d, const struct dctl_project *whole,
+                            const struct dctl_project *chosen, struct chassis_error *err);
 
 #endif

@@ -172,7 +172,9 @@ static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *
     if (dctl_flag(d, "to") || dctl_flag(d, "user")) {
         return dctl_usage(d, "--to and --user need --emit systemd");
     }
-    CHASSIS_TRY(dctl_project_check_data(d, project, err));
+    struct dctl_project *whole = chassis_arena_alloc(&d->arena, sizeof *whole);
+    CHASSIS_TRY(dctl_project_load(&d->arena, file, whole, err));
+    CHASSIS_TRY(dctl_project_check_data(d, whole, project, err));
     struct dctl_supervisor_options options = {
         .project = project,
         .file = file,
