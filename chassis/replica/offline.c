@@ -86,7 +86,7 @@ static void verify_store(struct offline_job *job, const struct replica_schema *s
         }
     }
     report(job, rc, &err);
-    if (job->faults == before) {
+    if (job->faults == before || rc == CHASSIS_NO_SPACE) { /* a new store would not help */
         return;
     }
     struct chassis_disk *disk = chassis_disk_posix();

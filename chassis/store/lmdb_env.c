@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/fault.h"
@@ -14,8 +15,9 @@
 enum { READERS_MAX = 510, LOCK_FILE_BYTES = 32768 /* for so many readers */ };
 #define SIZE_DEFAULT (16ULL << 30)
 
-/* LMDB maps a sparse lock file, and on a full disk a write to that would be SIGBUS. Returns an errno only
- * for a lack of room, and leaves other failures to LMDB. */
+/* LMDB maps a sparse lock file, and on a full disk a write to that would be SIGBUS. A file in use has its
+ * first page, which is enough for a start. Returns an errno only if there is no room even for that,
+ * and leaves other failures to LMDB. */
 static int allocate_lock_file(const char *directory)
 {
     char path[PATH_MAX];
@@ -24,7 +26,9 @@ static int allocate_lock_file(const char *directory)
     if (fd < 0) {
         return 0;
     }
-    int rc = posix_fallocate(fd, 0, LOCK_FILE_BYTES);
+    struct stat st;
+    bool is_new = fstat(fd, &st) == 0 && st.st_blocks == 0;
+    int rc = is_new && posix_fallocate(fd, 0, LOCK_FILE_BYTES) != 0 ? posix_fallocate(fd, 0, 1) : 0;
     close(fd);
     return rc == ENOSPC || rc == EDQUOT ? rc : 0;
 }
