@@ -61,15 +61,13 @@ static bool may_be_member(const struct chassis *c)
            !is_given(c, "raft.new_cluster");
 }
 
-/* Refuses to begin without data after a restore that has failed. */
-static int check_restore_has_ended(const struct chassis *c, struct chassis_error *err)
+int lost_member_check_restore(const struct chassis *c, struct chassis_error *err)
 {
     const char *data = c->settings.data_directory;
     const char *journal = c->streams != NULL ? c->streams->directory : NULL;
     char mark[PATH_MAX];
     path_of(c, NODE_DATA_RESTORING, mark);
-    if (!node_data_await_restore(data, journal)) {
-        (void)unlink(mark); /* the data were put back, or have come from the cluster */
+    if (!node_data_has_file(data, NODE_DATA_RESTORING) || node_data_exist(data, journal)) {
         return 0;
     }
     if (journal != NULL && !node_data_is_empty(journal)) {
@@ -95,7 +93,9 @@ int lost_member_check_data(struct chassis *c, struct chassis_error *err)
         return chassis_error_set(err, CHASSIS_CONFIG, "--join did not finish in '%s': run it again",
                                  data);
     }
-    CHASSIS_TRY(check_restore_has_ended(c, err));
+    CHASSIS_TRY(lost_member_check_restore(c, err));
+    path_of(c, NODE_DATA_RESTORING, mark);
+    (void)unlink(mark); /* the data were put back, or have come from the cluster */
     bool decided = c->machine != NULL && c->settings.raft_join == SETTINGS_JOIN_AUTO;
     if (has_data(c) || (decided && !has_file(c, NEW_MARK))) {
         return 0;

@@ -10,6 +10,8 @@
 
 #include "runtime/internal.h"
 
+/* CHASSIS_CONFIG, with advice, if a restore has begun and the node has no data yet. In any service. */
+int lost_member_check_restore(const struct chassis *c, struct chassis_error *err);
 /* Before any data is written. CHASSIS_CONFIG if the node may not start with what it has. */
 int lost_member_check_data(struct chassis *c, struct chassis_error *err);
 /* Before the server listens. */

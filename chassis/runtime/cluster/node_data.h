@@ -44,10 +44,4 @@ static inline bool node_data_exist(const char *data, const char *journal)
            (journal != NULL && node_data_has_file(journal, "high-water"));
 }
 
-/* Whether a restore has begun, and the node has no state yet. */
-static inline bool node_data_await_restore(const char *data, const char *journal)
-{
-    return node_data_has_file(data, NODE_DATA_RESTORING) && !node_data_exist(data, journal);
-}
-
 #endif

@@ -10,6 +10,7 @@
 #include "base/hex.h"
 #include "consensus/identity.h"
 #include "runtime/cluster/founding.h"
+#include "runtime/cluster/lost_member.h"
 #include "runtime/cluster/node_data.h"
 #include "runtime/repair/calls.h"
 #include "runtime/repair/joiner.h"
@@ -220,6 +221,8 @@ static struct join_decision decide(struct joiner *j, const struct join_answer *a
     if (!find_unmounted(j->folders.data, unmounted)) {
         (void)find_unmounted(j->folders.journal, unmounted);
     }
+    struct chassis_error restore = {0};
+    (void)lost_member_check_restore(j->c, &restore);
     const struct join_self self = {
         .service = j->c->name,
         .name = settings_node_name(s),
@@ -230,7 +233,7 @@ static struct join_decision decide(struct joiner *j, const struct join_answer *a
         .begun_in = j->state.begun_in,
         .unmounted = unmounted,
         .new_cluster = s->raft_new_cluster,
-        .awaits_restore = node_data_await_restore(j->folders.data, j->folders.journal),
+        .failed_restore = restore.text,
         .n_listed = (unsigned)s->raft_members.n,
         .listed = j->listed,
         .has_room = repair_has_room(&j->folders, j->bytes),

@@ -6,8 +6,6 @@
 
 #include <chassis/error.h>
 
-#include "runtime/cluster/node_data.h"
-
 typedef Draft__Cluster__V1__NodeStatus node_row;
 typedef Draft__Cluster__V1__StatusResponse cluster_status;
 #define ROLE(name)       DRAFT__CLUSTER__V1__ROLE__ROLE_##name
@@ -125,7 +123,7 @@ static bool would_not_found(const struct join_self *self, const struct join_answ
                             struct join_decision *d)
 {
     if (kind_of(self, a) == PEER_WAITING) {
-        return waits(d, "'%s' founds no cluster: its /readyz says why", a->name);
+        return waits(d, "'%s' founds no cluster: its log says why", a->name);
     }
     return strcmp(a->status->cluster_id, self->founding_id) != 0 &&
            waits(d, "'%s' has other raft.members or another cluster secret", a->name);
@@ -137,10 +135,8 @@ static bool may_not_found(const struct join_self *self, bool has_founder, struct
     if (self->data != JOIN_DATA_NONE || self->begun_in[0] != '\0') {
         return waits(d, "%s", none);
     }
-    if (self->awaits_restore) {
-        return waits(
-            d, "--restore did not finish: run it again, or remove the file '" NODE_DATA_RESTORING
-               "' from the data directory");
+    if (self->failed_restore[0] != '\0') {
+        return waits(d, "%s", self->failed_restore);
     }
     if (!self->new_cluster) {
         return waits(d, "%s, and raft.new_cluster is false", none);

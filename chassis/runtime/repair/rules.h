@@ -27,21 +27,21 @@ enum join_data {
 struct join_self {
     const char *service, *name, *address;
     enum join_data data;
-    const char *cluster_id;  /* of its data; "" = not known */
-    const char *founding_id; /* that raft.members and the secret give; "" without a secret */
-    const char *begun_in;    /* the cluster in which it has begun to join; "" = none */
-    const char *unmounted;   /* a file system of its data that is not mounted; "" = none */
-    bool new_cluster;        /* raft.new_cluster */
-    bool awaits_restore;     /* one has begun in its data directory, and not ended */
-    unsigned n_listed;       /* in raft.members */
-    bool listed;             /* it is among them, or there are none */
-    bool has_room;           /* for a second copy of its data */
-    uint64_t pause_ms;       /* that is left since its last repair */
-    bool dialed;             /* lately, as a member, by anybody */
-    uint64_t dialed_id;      /* the number under which a member has dialed it; 0 = none has */
-    const char *unlisted;    /* a member that is not in raft.members; "" = none is known */
-    uint64_t empty_ms;       /* for how long `all_empty` has held in each decision */
-    uint64_t silent_ms;      /* the same for `former_silent` */
+    const char *cluster_id;     /* of its data; "" = not known */
+    const char *founding_id;    /* that raft.members and the secret give; "" without a secret */
+    const char *begun_in;       /* the cluster in which it has begun to join; "" = none */
+    const char *unmounted;      /* a file system of its data that is not mounted; "" = none */
+    const char *failed_restore; /* what to do about it; "" = there was none */
+    bool new_cluster;           /* raft.new_cluster */
+    unsigned n_listed;          /* in raft.members */
+    bool listed;                /* it is among them, or there are none */
+    bool has_room;              /* for a second copy of its data */
+    uint64_t pause_ms;          /* that is left since its last repair */
+    bool dialed;                /* lately, as a member, by anybody */
+    uint64_t dialed_id;         /* the number under which a member has dialed it; 0 = none has */
+    const char *unlisted;       /* a member that is not in raft.members; "" = none is known */
+    uint64_t empty_ms;          /* for how long `all_empty` has held in each decision */
+    uint64_t silent_ms;         /* the same for `former_silent` */
 };
 
 struct join_answer {

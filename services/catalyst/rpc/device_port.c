@@ -71,9 +71,11 @@ static int save_secret(struct cat_device_port *p, const char *path, bool is_memb
     char text[2 * CHASSIS_AUTH_MAC_LEN + 2];
     *hex_encode(p->secret.data, CHASSIS_AUTH_MAC_LEN, text) = '\n';
     struct chassis_view content = chassis_view(text, sizeof text - 1);
-    int rc = is_member && !key_digests_allow(p->chassis, SECRET_NAME, content)
-                 ? refuse_missing(path, err)
-                 : chassis_disk_replace_file(chassis_disk_posix(), path, content, err);
+    int rc =
+        is_member && !key_digests_allow(p->chassis, SECRET_NAME, content)
+            ? chassis_error_set(err, CHASSIS_CONFIG,
+                                "'%s' is missing: copy it from another member or a backup", path)
+            : chassis_disk_replace_file(chassis_disk_posix(), path, content, err);
     p->unsaved = rc != 0;
     if (rc == 0) {
         note_digest(p);

@@ -58,6 +58,10 @@ def the_rest_of_a_killed_restore_is_named(running):
     Path(node.data, "journal/high-water").unlink()  # it is written last
     Path(node.data, "restoring").touch()
     expect_refusal(node, f"move '{node.data}/journal' away, and run it again")
+    member = cluster_of(running, "catalyst", flags=AUTO).nodes[0]
+    shutil.copytree(node.data, member.data, dirs_exist_ok=True)
+    member.spawn()
+    waits(member, "journal' away, and run it again")
     shutil.rmtree(f"{node.data}/journal")
     check(restore(node, file).code == 0, "the advice works")
     node.start()
@@ -107,6 +111,22 @@ def a_restore_on_a_full_disk_says_so(running):
     check(done.code == 0 and "a backup has no keys" in done.err, f"with room, the keys are named: {done.err}")
 
 
+def a_sparse_lock_file_needs_no_room(running):
+    """Earlier releases leave one."""
+    private_mounts()
+    node = running.service("blueprint")
+    node.stop()
+    disk = running.add(Small(f"{running.directory('disk')}/small", 64 * MIB, 4096))
+    node.data = shutil.copytree(node.data, f"{disk.path}/data")
+    lock, = Path(node.data).glob("**/lock.mdb")
+    size = lock.stat().st_size
+    for length in 4096, size:
+        os.truncate(lock, length)
+    disk.fill(shutil.disk_usage(disk.path).free + 4096 - 16384)
+    done = run([*node.argv(), "--verify"], cwd=node.directory)
+    check(done.code == 0, f"the store is sound {done.out}")
+
+
 def expect_end(node, code):
     wait_for("its end", lambda: not node.alive())
     check(node.stop() == code and "moved, removed or replaced" in node.output(), f"{node.program} says why")
@@ -150,5 +170,6 @@ def a_member_asks_for_a_restart_only_if_that_repairs_it(running):
 
 main(a_node_does_not_start_empty_after_a_failed_restore, the_rest_of_a_killed_restore_is_named,
      no_cluster_is_founded_after_a_failed_restore, a_node_joins_after_a_failed_restore,
-     a_restore_on_a_full_disk_says_so, a_node_ends_if_its_data_are_replaced_by_a_copy,
-     an_idle_node_ends_if_its_journal_is_taken, a_member_asks_for_a_restart_only_if_that_repairs_it)
+     a_restore_on_a_full_disk_says_so, a_sparse_lock_file_needs_no_room,
+     a_node_ends_if_its_data_are_replaced_by_a_copy, an_idle_node_ends_if_its_journal_is_taken,
+     a_member_asks_for_a_restart_only_if_that_repairs_it)

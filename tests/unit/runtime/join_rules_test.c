@@ -51,6 +51,7 @@ static int begin(void **state)
                               .founding_id = ours,
                               .begun_in = "",
                               .unmounted = "",
+                              .failed_restore = "",
                               .unlisted = "",
                               .new_cluster = true,
                               .n_listed = 3,

@@ -56,7 +56,7 @@ static bool runs_node(const struct dctl_service *s)
 
 enum data_state { DATA_UNKNOWN, DATA_MISSING, DATA_PRESENT };
 
-/* Unknown also if the node will say itself that its restore has failed. */
+/* Unknown also if the node will say itself that its restore has failed, or that its data are damaged. */
 static enum data_state find_state(struct dctl *d, const struct dctl_service *s)
 {
     const char *data = dctl_service_data(&d->arena, s);
@@ -66,13 +66,17 @@ static enum data_state find_state(struct dctl *d, const struct dctl_service *s)
     if (!runs_node(s)) {
         return node_data_is_empty(data) ? DATA_UNKNOWN : DATA_PRESENT;
     }
-    if (node_data_exist(data, DCTL_TEXT(d, "%s/journal", data))) {
+    const char *journal = DCTL_TEXT(d, "%s/journal", data);
+    if (node_data_exist(data, journal)) {
         return DATA_PRESENT;
+    }
+    if (node_data_has_file(data, NODE_DATA_RESTORING) || !node_data_is_empty(journal) ||
+        !node_data_is_empty(DCTL_TEXT(d, "%s/consensus", data))) {
+        return DATA_UNKNOWN;
     }
     bool may_be_elsewhere = words_run_program(s->argv, "catalyst") &&
                             dctl_service_sets(&d->arena, s, "catalyst.journal.directory");
-    return may_be_elsewhere || node_data_has_file(data, NODE_DATA_RESTORING) ? DATA_UNKNOWN
-                                                                             : DATA_MISSING;
+    return may_be_elsewhere ? DATA_UNKNOWN : DATA_MISSING;
 }
 
 /* Services that have data, and so show that the project is not new. Each is NULL without. */
@@ -125,7 +129,7 @@ static int check_data_are_complete(struct dctl *d, const struct dctl_project *wh
                 w.platform->name, s->name, data, s->name);
         }
         dctl_printf(d->err,
-                    "dctl: warning: %s starts empty%s, although %s has data: unless that is meant, "
+                    "dctl: warning: %s starts empty%s, although %s has data: unless it is new, "
                     "stop now, move '%s' away, and restore it\n",
                     s->name, loses_guards ? " and without the guards of routes" : "", w.any->name,
                     data);
