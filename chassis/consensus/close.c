@@ -14,7 +14,6 @@
 #include "consensus/observer.h"
 #include "consensus/peers/peer.h"
 #include "consensus/proposal.h"
-#include "journal/moved.h"
 #include "consensus/propose.h"
 #include "consensus/query.h"
 #include "consensus/read.h"
@@ -24,6 +23,7 @@
 #include "consensus/status.h"
 #include "consensus/store_state.h"
 #include "consensus/stores.h"
+#include "journal/moved.h"
 
 static void node_free(struct chassis_consensus *n)
 {

@@ -201,8 +201,8 @@ static void check_disk(struct chassis_consensus *n)
     uint64_t free_bytes;
     n->space.log_bytes = 0;
     journal_end_if_moved(n->disk, n->lock, n->directory, n->log);
-    journal_end_if_gone(n->journal,
-                        journal_find_open_segment(n->journal)); /* also while it is idle */
+    /* An idle journal does not look. */
+    journal_end_if_gone(n->journal, journal_find_open_segment(n->journal));
     if (n->disk->ops->space(n->disk, directory, &free_bytes) != 0) {
         free_bytes = UINT64_MAX;
     }

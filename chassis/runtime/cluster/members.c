@@ -201,8 +201,8 @@ static int share_file(struct welcome *w, const char *name, const char *path)
                                  SHARED_FILES_MAX);
     }
     if (key_digests_is_damaged(chassis_call_data(w->call), name)) {
-        w->damaged[w->n_damaged++] =
-            chassis_base_strdup(name); /* a copy could outvote the sound key */
+        /* A copy could outvote the sound key. */
+        w->damaged[w->n_damaged++] = chassis_base_strdup(name);
         return 0;
     }
     int rc =
