@@ -28,8 +28,8 @@ TESTS_OF = {
                                          r"|gone_data|sim/(streams|streams-alone|catalyst)$",
     r"chassis/(consensus|replica|runtime/(cluster|repair))/": rf"^cluster/|{DISKS}|catch_up|/care$"
                                                               r"|machine_loss|gone_data|sim/cluster$",
-    r"chassis/(runtime/offline|consensus/recovery)/": r"verify_keys|gone_data|project_slips"
-                                                       r"|blueprint/(backup|damage)",
+    r"chassis/(runtime/offline|consensus/recovery)/":
+        r"verify_keys|gone_data|project_slips|blueprint/(backup|damage)",
     r"chassis/(http|websocket)/": r"^chassis/(files|forms|half|one_port|open|slow|visitors|websocket)"
                                   r"|e2e/(buf_curl|connect|fetch|web_clients|wall_page)|outside_callers",
     r"chassis/(rpc|net|loop|os)/": r"^chassis/(?!realworld)|rpc_drain|-on-lines|fuse/lines|interop/"
